@@ -26,6 +26,10 @@ RUN python -m venv --without-pip /opt/epochgate \
 
 COPY pyproject.toml LICENSE README.md* ./
 COPY sidecar sidecar
+COPY policies policies
+COPY deploy deploy
+COPY docs docs
+COPY benchmarks/plots benchmarks/plots
 # Python cannot write bytecode later, because the root file system is read-only. The bytecode is never
 # compared with its source, which cannot change.
 RUN HATCH_BUILD_HOOK_ENABLE_MYPYC=true \

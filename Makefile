@@ -24,6 +24,9 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 # Whole fleets under faults, for minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/peers tests/upgrade
 
+# What people type, from the installation to a running fleet: `make walkthroughs`.
+WALKTHROUGHS := tests/walkthroughs
+
 COMPILED := build/compiled
 # Of what is compiled, and of what runs on it.
 COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hostile/test_floods.py \
@@ -31,7 +34,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
   tests/core/decision tests/core/lease tests/core/request tests/core/rules/test_path_patterns.py \
   tests/core/follower
 
-.PHONY: help demo test campaigns compiled test-compiled check lint types layers format coverage simulate \
+.PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers evidence mutants interop expressions fuzz fuzz-differential docs bench lock venv clean
 
 help: ## list the targets
@@ -42,7 +45,10 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 
 # They wait for sockets and clocks, and start many processes: one file per core at a time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS)))
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS)))
+
+walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))
@@ -160,11 +166,11 @@ $(VENV)/.fuzzer: requirements-fuzz.lock $(READY)
 
 # From a copy, because the build leaves its libraries beside the sources, where they would be taken
 # for them. The wheel is unpacked, not installed: an editable install would be found first.
-$(COMPILED)/.built: $(READY) $(shell find sidecar tests -name '*.py') pyproject.toml
+$(COMPILED)/.built: $(READY) $(shell find sidecar tests -name '*.py') $(shell find policies deploy docs -type f 2>/dev/null) pyproject.toml
 	@echo "compiling the hot path"
 	@rm -rf $(COMPILED) build/wheel build/source
 	@mkdir -p build/source
-	@cp -r sidecar pyproject.toml README.md LICENSE build/source
+	@cp -r sidecar policies deploy docs benchmarks pyproject.toml README.md LICENSE .gitignore build/source
 	@HATCH_BUILD_HOOK_ENABLE_MYPYC=true $(PIP) wheel --quiet --no-deps --no-build-isolation \
 	  --wheel-dir build/wheel build/source
 	@$(PY) -m zipfile -e build/wheel/*.whl $(COMPILED)
