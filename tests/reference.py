@@ -145,6 +145,8 @@ def reasons():
 
 
 def _default(field):
+    if field.from_trust:
+        return "from the trust document"
     if field.required:
         return "required"
     return f"`{field.show(field.default)}`" if field.default not in (None, ()) else "-"

@@ -44,7 +44,7 @@ def check(file: Path, trust_file: Path | None) -> None:
     The command lists every mistake with its line. With --trust, the command also prints how many
     peers may fail. It also prints how long the sidecar may still use a replaced epoch.
     """
-    loaded = read_any(file, os.environ)
+    loaded = read_any(file, os.environ, trust=trust_file)
     if trust_file is None:
         console.print_text(f"ok: {file}; use --trust to check it against a trust document")
         return

@@ -68,6 +68,7 @@ class Field:
         high: Largest value, for numbers.
         default: Value if the key is missing.
         required: Whether the key must be set.
+        from_trust: Whether the default is the limit in the trust document.
     """
 
     path: str
@@ -77,6 +78,7 @@ class Field:
     high: int = 0
     default: object = None
     required: bool = False
+    from_trust: bool = False
 
     @property
     def attribute(self) -> str:

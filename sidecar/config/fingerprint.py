@@ -7,7 +7,8 @@ The object contains the path and the value from each line of `epochgate config s
 
 The digest therefore covers environment variables and defaults, but not comments or the order of
 keys. It also leaves out passwords (but not `passwordFile`), the origin of values, `metadata.name`,
-and `integrity.imageDigest`, which is compared separately.
+and `integrity.imageDigest`, which is compared separately. Values that come from the trust document
+are left out as well, so that a new trust file does not close the gate.
 
 An upgrade of Epochgate does not change the digest, so that existing epochs remain valid. Settings
 that were added after the first release count only if they differ from their default. Settings whose
@@ -17,6 +18,7 @@ default has changed count with their first default.
 from collections.abc import Iterable
 
 from sidecar.config.read import Setting
+from sidecar.config.sources import trust_defaults
 from sidecar.core import canonical
 
 LEFT_OUT = frozenset({"spec.integrity.imageDigest"})
@@ -42,7 +44,9 @@ def digest(settings: Iterable[Setting]) -> str:
     values = {
         item.path: _first_default(item)
         for item in settings
-        if item.path not in LEFT_OUT and ADDED.get(item.path) != item.value
+        if item.path not in LEFT_OUT
+        and ADDED.get(item.path) != item.value
+        and item.origin != trust_defaults.ORIGIN
     }
     return canonical.digest(canonical.encode(values))
 

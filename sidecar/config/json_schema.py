@@ -112,6 +112,7 @@ def _count(field: Field) -> dict[str, Any]:
 
 
 def _about(field: Field) -> str:
+    about = field.about
     if field.high and field.unit not in _PLAIN:
-        return f"{field.about} {field.show(field.low)} to {field.show(field.high)}."
-    return field.about
+        about += f" {field.show(field.low)} to {field.show(field.high)}."
+    return f"{about} Default: the limit in the trust document." if field.from_trust else about

@@ -39,12 +39,12 @@ def _about(section: type) -> dict[str, str]:
 def _number(section: type, path: str, unit: Unit, low: int, high: int) -> Field:
     field = Field(path, unit, "", low, high)
     known = {item.name: item for item in dataclasses.fields(section)}[field.attribute]
-    required = known.default is dataclasses.MISSING
+    from_trust = known.default is dataclasses.MISSING
     return dataclasses.replace(
         field,
         about=_about(section).get(field.attribute, ""),
-        default=None if required else known.default,
-        required=required,
+        default=None if from_trust else known.default,
+        from_trust=from_trust,
     )
 
 
@@ -103,7 +103,8 @@ SIDECAR_FIELDS: tuple[Field, ...] = (
         "state.dir",
         Unit.FILE,
         "Folder that must survive a restart. It contains the key of this instance, the number of "
-        "the newest epoch, and the number of the newest beat from each authority.",
+        "the newest epoch, and the number of the newest beat from each authority. The "
+        "sidecar creates the folder if it is missing.",
         required=True,
     ),
     Field(
@@ -309,7 +310,8 @@ AUTHORITY_FIELDS: tuple[Field, ...] = (
     Field(
         "state.dir",
         Unit.FILE,
-        "Folder in which the authority stores the last epoch and the numbers of its beats.",
+        "Folder in which the authority stores the last epoch and the numbers of its beats. The "
+        "authority creates the folder if it is missing.",
         required=True,
     ),
     Field(

@@ -2,15 +2,11 @@
 
 * All errors are reported at once, with the path and the origin of the value.
 * Unknown keys are errors, so that a misspelled limit does not silently keep its default.
-* Environment variables override the file. The name of a variable is the path in upper case, joined
-  with two underscores: EPOCHGATE_SYNC__POLL sets `sync.poll`. Lists are written as YAML.
-* Unknown variables with `__` are errors. Other unknown variables are ignored, because Kubernetes
-  sets variables such as EPOCHGATE_PORT for a Service named epochgate.
+* Environment variables override the file. Quorum and lease times default to the trust document.
 * Relative paths start at the folder of the file, not at the working directory.
 * Passwords are read from separate files and never appear in a message.
 """
 
-import difflib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -28,7 +24,7 @@ from sidecar.config.keys import (
     SIDECAR,
     TABLES,
 )
-from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.problem import ConfigError, Problem, suggestion
 from sidecar.config.sections import (
     AuthorityConfig,
     MeasuredFile,
@@ -37,6 +33,7 @@ from sidecar.config.sections import (
     Sink,
     WitnessAddress,
 )
+from sidecar.config.sources import trust_defaults, variables
 from sidecar.config.yaml_document import Items, Node, Scalar, Table
 
 _DEFAULT = "default"
@@ -70,12 +67,14 @@ class Loaded(Generic[C]):
         file: The path of the file.
         name: `metadata.name`.
         origins: All effective values with their origins, without passwords.
+        warnings: Environment variables that are ignored although they resemble a key.
     """
 
     config: C
     file: Path
     name: str
     origins: tuple[Setting, ...]
+    warnings: tuple[Problem, ...] = ()
 
 
 def read_sidecar(
@@ -87,13 +86,14 @@ def read_sidecar(
         path: The file.
         environment: Environment variables; only `EPOCHGATE_*` are used.
         files: Whether to check password, certificate and key files as well. Commands that only
-            print settings must not fail while such a file is being replaced.
+            print settings must not fail while such a file is being replaced. With False, the
+            trust document may be missing too; see `trust_defaults.UNKNOWN`.
 
     Raises:
         ConfigError: The configuration is invalid. The error contains all problems.
     """
     reader = _ConfigReader(path, SIDECAR, environment, files=files)
-    return Loaded(_sidecar(reader.values), path, reader.name, tuple(reader.origins))
+    return reader.result(_sidecar)
 
 
 def read_authority(
@@ -101,26 +101,28 @@ def read_authority(
 ) -> Loaded[AuthorityConfig]:
     """Read an `AuthorityConfig`. The arguments are those of `read_sidecar()`."""
     reader = _ConfigReader(path, AUTHORITY, environment, files=files)
-    return Loaded(_authority(reader.values), path, reader.name, tuple(reader.origins))
+    return reader.result(_authority)
 
 
 def read_any(
-    path: Path, environment: Mapping[str, str]
+    path: Path, environment: Mapping[str, str], *, files: bool = True, trust: Path | None = None
 ) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:
-    """Read the kind of configuration that the file names."""
+    """Read the kind of configuration that the file names; `trust` stands in for `trust.file`."""
     root = yaml_document.parse(_text(path), str(path))
     kind = root.items.get("kind") if isinstance(root, Table) else None
     if isinstance(kind, Scalar) and kind.text == AUTHORITY:
-        return read_authority(path, environment)
-    return read_sidecar(path, environment)
+        return _ConfigReader(path, AUTHORITY, environment, trust, files=files).result(_authority)
+    return _ConfigReader(path, SIDECAR, environment, trust, files=files).result(_sidecar)
 
 
 class _ConfigReader:
     """Reads file and environment. The constructor raises ConfigError if there are errors."""
 
     def __init__(
-        self, path: Path, kind: str, environment: Mapping[str, str], *, files: bool = True
-    ) -> None:
+        self, path: Path, kind: str, environment: Mapping[str, str], trust: Path | None = None,
+        *, files: bool,
+    ) -> None:  # fmt: skip
+        self.path = path
         self.folder = path.absolute().parent
         self.files = files
         self.problems: list[Problem] = []
@@ -130,14 +132,39 @@ class _ConfigReader:
         self.fields = {field.path: field for field in KINDS[kind]}
         root = yaml_document.parse(_text(path), str(path))
         nodes = self._read_file(root, kind)
-        nodes |= self._read_variables(environment)
+        nodes |= variables.read(environment, KINDS[kind], self.problems)
+        self.warnings = variables.find_misspelt(environment, KINDS[kind])
         for field in self.fields.values():
             self._read_field(field, nodes.get(field.path))
         self._set_audit_folder()
+        left_out = [field for field in KINDS[kind] if field.from_trust and field.path not in nodes]
+        signed = self._read_trust(left_out, trust or self.values.get("trust.file"))
         where = {setting.path: setting.origin for setting in self.origins}
-        self.problems += within_file(self.values, where)
+        # If the signed quorum does not fit, `against_trust` reports the wrong number of peers.
+        # Without `files`, no content of the trust file may make the configuration invalid.
+        times = {key: number for key, number in signed.items() if files and key != "sync.quorum"}
+        self.problems += within_file(self.values | times, where)
         if self.problems:
-            raise ConfigError(self.problems)
+            raise ConfigError([*self.problems, *self.warnings])
+        self.values |= signed or {key.path: trust_defaults.UNKNOWN[key.path] for key in left_out}
+
+    def result(self, make: Callable[[Mapping[str, Any]], C]) -> Loaded[C]:
+        """Return what was read; `make` puts the values into their sections."""
+        return Loaded(make(self.values), self.path, self.name, tuple(self.origins), self.warnings)
+
+    def _read_trust(self, left_out: list[Field], file: Path | None) -> dict[str, int]:
+        if not left_out or file is None:
+            return {}
+        try:
+            signed = trust_defaults.read(file)
+        except ValueError as error:
+            if self.files:
+                origin = next((s.origin for s in self.origins if s.path == "spec.trust.file"), "")
+                self.problems.append(Problem("spec.trust.file", str(error), origin))
+            return {}
+        for field in left_out:
+            self._add_origin(field, f"spec.{field.path}", signed[field.path], trust_defaults.ORIGIN)
+        return {field.path: signed[field.path] for field in left_out}
 
     def _read_file(self, root: Node, kind: str) -> dict[str, Node]:
         if not isinstance(root, Table):
@@ -168,7 +195,7 @@ class _ConfigReader:
         for key in node.items:
             if key not in keys:
                 path = f"{prefix}.{key}" if prefix else key
-                message = "unknown key" + _suggestion(key, keys)
+                message = "unknown key" + suggestion(key, keys)
                 self.problems.append(Problem(path, message, node.keys[key]))
 
     def _walk(self, node: Table, prefix: str, nodes: dict[str, Node]) -> None:
@@ -187,26 +214,6 @@ class _ConfigReader:
                 self._walk(child, path, nodes)
             elif not (isinstance(child, Scalar) and child.text is None):
                 self.problems.append(Problem(f"spec.{path}", "must be a section", child.origin))
-
-    def _read_variables(self, environment: Mapping[str, str]) -> dict[str, Node]:
-        known = {field.variable: field for field in self.fields.values()}
-        nodes: dict[str, Node] = {}
-        for name, text in sorted(environment.items()):
-            if name in known and known[name].unit in (Unit.PORTS, *TABLES):
-                nodes[known[name].path] = self._parse_list(name, text)
-            elif name in known:
-                nodes[known[name].path] = Scalar(text, name)
-            elif name.startswith("EPOCHGATE_") and "__" in name:
-                message = "unknown variable" + _suggestion(name, tuple(known))
-                self.problems.append(Problem("", message, name))
-        return nodes
-
-    def _parse_list(self, name: str, text: str) -> Node:
-        try:
-            return yaml_document.parse(text, name)
-        except ConfigError as error:
-            self.problems += error.problems
-            return Items((), name)
 
     def _read_field(self, field: Field, node: Node | None) -> None:
         path = f"spec.{field.path}"
@@ -309,11 +316,6 @@ def _text(path: Path) -> str:
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
         raise ConfigError([Problem("", f"cannot be read: {why}", str(path))]) from None
-
-
-def _suggestion(word: str, known: tuple[str, ...]) -> str:
-    close = difflib.get_close_matches(word, known, n=1, cutoff=0.6)
-    return f"; did you mean {close[0]}?" if close else f"; valid keys: {', '.join(known)}"
 
 
 def _section(values: Mapping[str, Any], kind: str, prefix: str) -> dict[str, Any]:

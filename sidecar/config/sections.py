@@ -2,8 +2,7 @@
 
 * Each part of the program gets its own section, never the whole configuration.
 * The numbers that the guarantee depends on (`quorum`, `ttl_ms`, `skew_ms`, `drift_ppm`) have no
-  default, so every configuration states them. They can only be more restrictive than the signed
-  trust document.
+  default here. They are those of the signed trust document, or more restrictive ones in the file.
 * No setting opens the gate when the protocol closes it.
 
 The docstrings describe each value; `keys.py` copies them into the reference and the JSON Schema.

@@ -72,4 +72,4 @@ def test_the_schema_contains_defaults_and_ranges() -> None:
     assert sync["properties"]["poll"]["default"] == "250ms"
     assert "10ms to 1m" in sync["properties"]["poll"]["description"]
     assert "default" not in sync["properties"]["ttl"]
-    assert {"peers", "quorum", "ttl", "skew", "drift"} == set(sync["required"])
+    assert sync["required"] == ["peers"]

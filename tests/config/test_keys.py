@@ -36,12 +36,12 @@ def test_every_key_has_a_description(field: Field) -> None:
 @pytest.mark.parametrize("field", [f for f in FIELDS if f.high], ids=lambda field: field.path)
 def test_a_default_is_inside_its_bounds(field: Field) -> None:
     assert field.low <= field.high
-    assert field.required or isinstance(field.default, int)
-    assert field.required or field.low <= field.default <= field.high  # type: ignore[operator]
+    assert field.from_trust or isinstance(field.default, int)
+    assert field.from_trust or field.low <= field.default <= field.high  # type: ignore[operator]
 
 
-def test_what_changes_the_guarantee_has_no_default() -> None:
-    required = {field.path for field in SIDECAR_FIELDS if field.required}
+def test_what_changes_the_guarantee_has_no_built_in_default() -> None:
+    required = {field.path for field in SIDECAR_FIELDS if field.required or field.from_trust}
     assert {"sync.quorum", "sync.ttl", "sync.skew", "sync.drift", "sync.peers"} <= required
     assert "trust.file" in required
 

@@ -124,8 +124,7 @@ def test_every_problem_is_reported_at_once_with_its_place(tmp_path: Path) -> Non
 
 @pytest.mark.parametrize(
     "line", ["service: chat", "region: eu-1", "trust: {file: trust.json}", "state: {dir: state}",
-             'listen: {inbound: "127.0.0.1:17001"}', "quorum: 2", "ttl: 4s", "skew: 500ms",
-             "drift: 2000ppm"],
+             'listen: {inbound: "127.0.0.1:17001"}'],
 )  # fmt: skip
 def test_a_missing_required_key_is_refused(line: str, tmp_path: Path) -> None:
     assert line in SIDECAR
