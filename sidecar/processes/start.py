@@ -4,16 +4,16 @@ Workers import this module too, so it must not import anything large.
 """
 
 import gc
-import os
 from pathlib import Path
 
-from sidecar import clock
+from sidecar import clock, saved_text
 from sidecar.config import check
 from sidecar.config.problem import ConfigError
 from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects import trust as trust_file
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.processes import state_folder
 from sidecar.processes.parts import credential_renewal
 from sidecar.processes.start_error import StartError
 from sidecar.processes.system import signals
@@ -28,7 +28,7 @@ def load_trust(path: Path) -> Trust:
         StartError: the document cannot be read or is invalid.
     """
     try:
-        return trust_file.parse(path.read_bytes(), clock.now().wall)
+        return trust_file.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
     except OSError as error:
         raise StartError(f"trust document: {path}: {error.strerror}; set spec.trust.file") from None
     except ProtocolError as error:
@@ -46,8 +46,7 @@ def load_verified_trust(config: SidecarConfig | AuthorityConfig) -> Trust:
     problems = check.against_trust(config, trust, None)
     if problems:
         raise ConfigError(tuple(problems))
-    if not os.access(config.state_dir, os.W_OK | os.X_OK):
-        raise StartError(f"state folder: {config.state_dir}: cannot be written; create it")
+    state_folder.prepare(config.state_dir)
     return trust
 
 

@@ -100,9 +100,18 @@ def test_a_trust_document_that_was_edited_is_refused(sidecar: Sidecar) -> None:
     refused(sidecar, sidecar.folder / "sidecar.yaml", 69, "trust document", "trust.json")
 
 
-def test_a_missing_state_folder_is_named(sidecar: Sidecar) -> None:
-    path = change(sidecar, "state", "dir", "elsewhere")
-    refused(sidecar, path, 69, "state folder", "elsewhere")
+def test_a_missing_state_folder_is_created_for_its_owner_alone(sidecar: Sidecar) -> None:
+    change(sidecar, "state", "dir", "else/where")
+    try:
+        listening(sidecar)
+    finally:
+        assert sidecar.end() == 0
+    assert (sidecar.folder / "else/where").stat().st_mode & 0o777 == 0o700
+
+
+def test_a_file_in_place_of_the_state_folder_is_named(sidecar: Sidecar) -> None:
+    path = change(sidecar, "state", "dir", "trust.json")
+    refused(sidecar, path, 69, "state folder", "is a file, not a folder")
 
 
 @pytest.mark.parametrize("which", ["inbound", "status"])
