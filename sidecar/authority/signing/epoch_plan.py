@@ -7,6 +7,8 @@ from sidecar.core.objects.epoch import NO_DEMANDS, Runtime
 from sidecar.core.rules import profile
 from sidecar.core.rules.profile import BASELINE, Profile
 
+FIRST_LIFE_MS = 365 * 86_400_000  # of a domain's first epoch; the same as of a trust document
+
 
 @dataclass(frozen=True, slots=True)
 class EpochPlan:

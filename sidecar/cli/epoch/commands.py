@@ -15,6 +15,7 @@ from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import PeerState
 from sidecar.cli.epoch.issuance import IssueOptions, NewestEpoch, issue_epoch, issue_options
+from sidecar.cli.epoch.renew import renew
 from sidecar.cli.epoch.rollback import rollback
 from sidecar.cli.options.common_options import DURATION, FILE, output_option
 from sidecar.cli.options.digest_options import (
@@ -51,15 +52,11 @@ ISSUE_EXAMPLE = """\b
 Examples:
   # The first epoch:
   epochgate epoch issue --config authority.yaml --policy policy.yaml --routes routes.yaml \\
-    --key keys/epoch-1.key --key keys/epoch-2.key --reason "the first"
+    --key keys/epoch-1.key --key keys/epoch-2.key --reason "the first" --out epoch.json
 \b
   # Change only the policy, and wait until the fleet has adopted the new epoch:
-  epochgate policy publish policy.yaml --config authority.yaml
-  epochgate epoch issue --config authority.yaml --policy sha256:DIGEST --keep --watch \\
+  epochgate epoch issue --config authority.yaml --policy policy.yaml --keep --watch \\
     --key keys/epoch-1.key --key keys/epoch-2.key --reason "permit embeddings"
-\b
-  # Renew the newest epoch without changes:
-  epochgate epoch issue --config authority.yaml --keep --key ... --key ...
 """
 SHOW_EXAMPLE = """\b
 Example:
@@ -86,7 +83,7 @@ Examples:
 
 @click.group(epilog=GROUP_EXAMPLES)
 def epoch() -> None:
-    """Issue, show and verify epochs.
+    """Issue, renew, show and verify epochs.
 
     An epoch is a signed document that activates a policy and a route table for the fleet.
     """
@@ -107,10 +104,11 @@ def epoch() -> None:
                    "profile `baseline` has no requirements.")  # fmt: skip
 @click.option("--keep", is_flag=True,
               help="Keep these settings of the newest epoch: scope, required digests, activation, "
-                   "enforcement, limits and lifetime. To change one of these settings, "
+                   "enforcement and limits. To change one of these settings, "
                    "also give its option. Without --keep, these settings return to their "
                    "defaults.")  # fmt: skip
-@click.option("--not-after", "life_ms", default="24h", show_default=True, type=DURATION,
+@click.option("--not-after", "life_ms", type=DURATION,
+              show_default="lifetime of the newest epoch; 365d for the first",
               help="Time until the epoch expires, such as 24h or 30d.")  # fmt: skip
 @click.option("--activation", type=click.Choice(["lease", "immediate"]), default="lease",
               show_default=True,
@@ -188,6 +186,7 @@ def issue(
         rules = await _choose_artefact(before, POLICY, files[0], old[0])
         table = await _choose_artefact(before, ROUTES, files[1], old[1])
         chosen_profile = await _choose_profile(before, files[2])
+        settings["life_ms"] = before.next_life_ms(settings["life_ms"])
         if base is None:
             return EpochPlan(rules, table, profile=chosen_profile, runtime=runtime, **settings)
         chosen = {name: value for name, value in settings.items() if name in given_options}
@@ -197,6 +196,7 @@ def issue(
     issue_epoch(options, planned, "" if keep else "; --keep keeps what no option says")
 
 
+epoch.add_command(renew)
 epoch.add_command(rollback)
 
 

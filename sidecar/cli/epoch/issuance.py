@@ -17,7 +17,7 @@ import click
 from sidecar import clock
 from sidecar.authority.signing import epoch_diff, object_signer, peer_objects
 from sidecar.authority.signing.epoch_diff import Change
-from sidecar.authority.signing.epoch_plan import EpochPlan
+from sidecar.authority.signing.epoch_plan import FIRST_LIFE_MS, EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.fleet_status import convergence
 from sidecar.cli.manifests import unmatchable_rules
@@ -81,6 +81,14 @@ class NewestEpoch:
     blobs: tuple[bytes | None, bytes | None]
     profile: bytes | None
     now: WallMs
+
+    def next_life_ms(self, given_ms: int | None) -> int:
+        """Return the lifetime of the next epoch: the given one, or that of this epoch."""
+        if given_ms is not None:
+            return given_ms
+        if self.epoch is None:
+            return FIRST_LIFE_MS
+        return self.epoch.predicate.not_after - self.epoch.predicate.issued_at
 
     @property
     def digests(self) -> tuple[str | None, str | None]:

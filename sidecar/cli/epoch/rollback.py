@@ -21,7 +21,7 @@ Example:
   epochgate epoch rollback --config authority.yaml --dry-run
   epochgate epoch rollback --config authority.yaml --watch --reason "incident 7" \\
     --key keys/epoch-1.key --key keys/epoch-2.key
-  epochgate epoch rollback --config authority.yaml --to 12 --watch --key ... --key ...
+  epochgate epoch rollback --config authority.yaml --to 1 --dry-run
 """
 
 
@@ -30,7 +30,7 @@ Example:
 @click.option("--to", "number", type=click.IntRange(1), metavar="N",
               show_default="the last epoch whose settings differ from the current ones",
               help="Restore the settings of the epoch with this number.")  # fmt: skip
-@click.option("--not-after", "life_ms", type=DURATION, show_default="lifetime of the earlier epoch",
+@click.option("--not-after", "life_ms", type=DURATION, show_default="lifetime of the newest epoch",
               help="Time until the new epoch expires, such as 24h or 30d.")  # fmt: skip
 @click.option("--reason", default="", show_default="rollback to epoch N",
               help="Reason for the rollback, as free text. The signed epoch contains this "
@@ -52,9 +52,8 @@ def rollback(
         plan = dataclasses.replace(
             _repeat_epoch(target, blobs, profile),
             reason=reason or f"rollback to epoch {target.seq}",
+            life_ms=before.next_life_ms(life_ms),
         )
-        if life_ms is not None:
-            plan = dataclasses.replace(plan, life_ms=life_ms)
         assert before.epoch is not None, "it has a target"
         return dataclasses.replace(
             plan, removes=object_signer.list_removals(plan, before.epoch, before.blobs)

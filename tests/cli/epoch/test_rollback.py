@@ -58,7 +58,7 @@ def test_rollback_issues_the_settings_of_the_earlier_epoch(fleet: Fleet) -> None
     assert third["not_after"] - third["issued_at"] == 3_600_000  # type: ignore[operator]
     assert (third["removes"], third["reason"]) == (["route:v1"], "rollback to epoch 1")
     assert [one["what"] for one in said["changes"]] == [
-        "policy", "routes", "services", "max unacked", "life", "takes away",
+        "policy", "routes", "services", "max unacked", "takes away",
     ]  # fmt: skip
     # A second rollback returns to the newest epoch with other settings.
     fleet.json(*rollback(fleet, "--reason", "no", "--not-after", "2h"))
@@ -74,7 +74,7 @@ def test_rollback_skips_epochs_that_only_renewed_the_settings(fleet: Fleet) -> N
     assert "policy" in [one["what"] for one in said["changes"]]
     assert len(chain(fleet)) == 3, "a dry run"
     said = fleet.json(*rollback(fleet, "--to", 2))
-    assert [one["what"] for one in said["changes"]] == ["life"]
+    assert [one["what"] for one in said["changes"]] == [], "the lifetime stays that of the newest"
 
 
 def test_rollback_needs_the_policy_of_the_earlier_epoch(fleet: Fleet) -> None:
