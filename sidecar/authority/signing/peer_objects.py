@@ -17,7 +17,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.signing import peer_failures
 from sidecar.authority.signing.object_signer import CeremonyError, open_epoch
+from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
@@ -37,11 +39,11 @@ from sidecar.core.rules.routes import RouteTable
 READ_MAX_BYTES = 4 * 1024 * 1024
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
 
-OK = "ok"
+OK = peer_failures.OK
 
 
 class TooFewPeersError(Exception):
-    """Not enough peers answered. The message names them and the reasons."""
+    """Not enough peers answered. The message names them, the reasons and what to do."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,10 +122,9 @@ async def read_state(
     head_key, halts_key = redis_keys.head_key(trust.domain), redis_keys.halts_key(trust.domain)
     answers, results = await _read(peers, (head_key,), (halts_key,))
     if len(answers) < required:
-        failures = ", ".join(
-            f"{peer}: {result}" for peer, result in results.items() if result != OK
+        raise TooFewPeersError(
+            f"{len(answers)} of {required} needed peers answered {explain_failures(results)}"
         )
-        raise TooFewPeersError(f"{len(answers)} of {required} needed peers answered ({failures})")
     notes: list[str] = []
     digests = {
         raw.decode("ascii", "replace") for reply in answers.values() for raw in reply[head_key]
@@ -131,7 +132,7 @@ async def read_state(
     floor = trust.body.floors.epoch
     if floor is not None:
         digests.add(floor.sha256)
-    epochs = await _read_epochs(peers, trust, now, sorted(digests), notes)
+    epochs = await _read_epochs(answering(peers, results), trust, now, sorted(digests), notes)
     newest, raw = _newest(epochs)
     return PeerState(newest, raw, _merge_orders(answers, trust, now), results, tuple(notes))
 
@@ -235,9 +236,8 @@ async def read_blobs(
 async def read_beats(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> list[Beat]:
     """Return the valid beats on the peers, without those that have expired."""
     keys = tuple(redis_keys.beat_key(trust.domain, issuer) for issuer in trust.keys[Role.BEAT])
-    answers, _ = await _read(peers, keys, ())
-    envelopes = {raw for reply in answers.values() for values in reply.values() for raw in values}
-    verified = (open_beat(raw, trust, now) for raw in sorted(envelopes))
+    envelopes, _ = await read_unverified(peers, keys)
+    verified = (open_beat(raw, trust, now) for raw in envelopes)
     slack_ms = trust.body.limits.skew_max_ms
     return [
         candidate
@@ -300,6 +300,20 @@ def order_commands(trust: Trust, order: Order) -> list[WriteCommand]:
         ("HSET", redis_keys.halts_key(trust.domain), field, order.raw),
         ("PUBLISH", redis_keys.push_channel(trust.domain), b""),
     ]
+
+
+def answering(peers: Sequence[PeerLike], results: Mapping[str, str]) -> list[PeerLike]:
+    """Return the peers that answered, so that further reads don't wait for the others again."""
+    return [peer for peer in peers if results.get(peer.id) == OK]
+
+
+async def read_unverified(
+    peers: Sequence[PeerLike], strings: tuple[str, ...] = (), hashes: tuple[str, ...] = ()
+) -> tuple[list[bytes], dict[str, str]]:
+    """Return the distinct values of some keys, and peer -> `ok`, or why it did not answer."""
+    answers, results = await _read(peers, strings, hashes)
+    values = {raw for reply in answers.values() for raws in reply.values() for raw in raws}
+    return sorted(values), results
 
 
 async def _read(

@@ -7,13 +7,46 @@ from pathlib import Path
 from sidecar import clock
 from sidecar.authority import fleet
 from sidecar.authority.fleet import FleetReader, Row
+from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.core.issuer.fleet import Member
+from sidecar.core.instant import WallMs
+from sidecar.core.issuer.fleet import NEW_MAX, Member
+from sidecar.core.objects.trust import Trust
 from sidecar.sync.redis_client import Peer
 
 POLL_S = 0.1
+RECENT_MS = 60_000
+NAMES_MAX = 20  # instances in one line
+
+
+async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> list[Member]:
+    """Return the instances that report now, by name. Peers that don't answer are left out."""
+    reader = FleetReader(peers, trust.domain)
+    members = await reader.read(clock.now())
+    known = 0
+    # One read verifies only a limited number of reports.
+    while len(members) > known and reader.fleet.verified >= NEW_MAX // len(peers):
+        known, members = len(members), await reader.read(clock.now())
+    recent = [member for member in members if member.report.body.sent_at > now - RECENT_MS]
+    # A running authority removes old reports. An old date then means that a clock is wrong.
+    if len(recent) < len(members) and await peer_objects.read_beats(peers, trust, now):
+        return members
+    return recent
+
+
+def list_names(names: Sequence[str]) -> str:
+    """Return names for one line of text; of a long list only the first ones."""
+    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
+    return ", ".join(names[:NAMES_MAX]) + more
+
+
+def count_instances(part: int, total: int) -> str:
+    """Return a text such as `2 of 3 reporting instances`."""
+    return f"{part} of {total} reporting instance{'s' * (total != 1)}"
 
 
 async def poll_reports(watch: FleetReader, ends_s: float) -> Sequence[Member] | None:
@@ -58,8 +91,7 @@ def print_fleet(config: Path | None, output: str) -> None:
     target = PeerOptions(None, config, ()).resolve()
     members, failed = target.run(lambda peers: _look(target, peers))
     if len(failed) == len(target.addresses):
-        why = ", ".join(f"{peer}: {result}" for peer, result in sorted(failed.items()))
-        raise CliError(f"fleet: no peer answered ({why}); start the peers", console.UNAVAILABLE)
+        raise CliError(f"fleet: no peer answered {explain_failures(failed)}", console.UNAVAILABLE)
     rows = [report_row(member) for member in members]
     if output == "json":
         console.print_json({"instances": rows, "failed": failed})

@@ -12,6 +12,7 @@ from sidecar import clock
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_objects import OK
+from sidecar.cli.halt import clearing
 from sidecar.cli.halt import scope as scopes
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.peer_options import (
@@ -57,7 +58,7 @@ Example:
 """
 CLEAR_EXAMPLE = """\b
 Example:
-  epochgate clear 9f86d081884c7d659a2feaa0c55ad015 --config authority.yaml \\
+  epochgate clear HALT_ID --config authority.yaml \\
     --key keys/resume-1.key --key keys/resume-2.key --reason "fixed and reviewed"
 """
 
@@ -98,15 +99,17 @@ def halt(
 
 
 @click.command(epilog=CLEAR_EXAMPLE)
-@click.argument("halt_id")
+@click.argument("halt_id", required=False)
 @peer_options
 @key_option
-@REASON
+@click.option("--reason", default="no reason given",
+              help="Reason for ending the halt, as free text. The signed order contains this "
+                   "text.")  # fmt: skip
 @REQUESTED_BY
 @output_option
 def clear(
     *,
-    halt_id: str,
+    halt_id: str | None,
     options: PeerOptions,
     keys: tuple[str, ...],
     output: str,
@@ -115,17 +118,19 @@ def clear(
     """End a halt or a quarantine.
 
     HALT_ID is the ID of a halt, which `epochgate halts` lists, or the ID of a quarantine, which
-    `epochgate evidence` lists. The trust document sets how many resume keys must sign. Repeat
-    --key for each of these keys.
+    `epochgate evidence` lists. Without HALT_ID, the command ends the halt in force if there is
+    exactly one. A quarantine always needs its ID.
+
+    The trust document sets how many resume keys must sign. Repeat --key for each of these keys.
     """
-    if not _ID.fullmatch(halt_id):
+    if halt_id is not None and not _ID.fullmatch(halt_id):
         raise CliError(
             f"clear: {halt_id!r} is not the ID of a halt, which has 32 digits 0-9 a-f; see: "
             "epochgate halts",
             console.USAGE,
         )
-    order = OrderRequest(said["reason"], clears=halt_id, requested_by=said["by"])
-    _publish_order(options.resolve(), order, load_keys(keys), output)
+    request = OrderRequest(said["reason"], clears=halt_id, requested_by=said["by"])
+    clearing.clear_halt(options.resolve(), request, load_keys(keys), output)
 
 
 @click.command(epilog=HALTS_EXAMPLE)

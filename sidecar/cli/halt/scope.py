@@ -5,8 +5,9 @@ is signed. Whether the route table has the name is checked after the halt is pub
 check must not delay it.
 """
 
+import difflib
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import get_args
 
 from sidecar.authority.issuer_driver import PeerLike
@@ -17,6 +18,7 @@ from sidecar.cli.manifests.manifest import NAME_RULE
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.instant import WallMs
+from sidecar.core.objects.halt import Scope
 from sidecar.core.objects.trust import Trust
 from sidecar.core.rules.routes import RouteTable
 
@@ -66,6 +68,17 @@ def parse_scope(text: str) -> tuple[ScopeKind, str]:
         if not pattern.fullmatch(value):
             raise CliError(f"--scope {text}: the name must be {rule}", console.USAGE)
     return kind, value
+
+
+def format_scope(scope: Scope) -> str:
+    """Return a scope as --scope takes it."""
+    return ":".join(part for part in (scope.kind, scope.value) if part)
+
+
+def suggest_name(name: str, known: Iterable[str]) -> str:
+    """Return `; the nearest name is NAME`, or an empty text if no name is known."""
+    nearest = difflib.get_close_matches(name, sorted(known), n=1, cutoff=0)
+    return f"; the nearest name is {nearest[0]}" if nearest else ""
 
 
 def describe_effect(kind: ScopeKind, value: str) -> str:

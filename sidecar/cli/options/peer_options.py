@@ -58,11 +58,7 @@ class PeerTarget:
         try:
             return asyncio.run(run_job())
         except TooFewPeersError as error:
-            raise CliError(
-                f"cannot find the newest state: {error}; start the peers, or name others with "
-                "--peer",
-                console.UNAVAILABLE,
-            ) from None
+            raise CliError(f"cannot find the newest state: {error}", console.UNAVAILABLE) from None
 
 
 @dataclass(frozen=True, slots=True)

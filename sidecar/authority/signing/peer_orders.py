@@ -1,0 +1,88 @@
+"""Read the halts and clears on the peers, whichever version of the trust document is on disk.
+
+Rules:
+
+* Orders outlive the keys that signed them, so they are verified with the whole chain of trust
+  documents. An earlier document counts only if its successor names its digest.
+* A sidecar keeps a halt whose key was revoked after the sidecar had read it. Such a halt is
+  therefore included. A clear counts only if the newest document accepts it.
+"""
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.core.instant import WallMs
+from sidecar.core.objects import halt
+from sidecar.core.objects import trust as trust_document
+from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
+from sidecar.core.objects.trust import Trust
+from sidecar.core.peers import redis_keys
+from sidecar.core.reason import ProtocolError
+
+
+@dataclass(frozen=True, slots=True)
+class PeerOrders:
+    """The orders on the peers.
+
+    Attributes:
+        trust: The trust document in force.
+        orders: The halts and clears.
+        outdated: Orders that only an earlier trust document accepts.
+        results: Peer -> `ok`, or why it did not answer.
+    """
+
+    trust: Trust
+    orders: OrderSet
+    outdated: OrderSet
+    results: Mapping[str, str]
+
+    @property
+    def answered(self) -> int:
+        """Number of peers that answered."""
+        return sum(result == peer_objects.OK for result in self.results.values())
+
+
+async def read_all_orders(peers: Sequence[PeerLike], pinned: Trust, now: WallMs) -> PeerOrders:
+    """Return the orders of all peers that answer, and the trust document in force."""
+    raws, results = await peer_objects.read_unverified(
+        peers, hashes=(redis_keys.halts_key(pinned.domain),)
+    )
+    peers = peer_objects.answering(peers, results)
+    newest = pinned
+    # Two contradictory documents cause a quarantine, which a clear must be able to end.
+    with suppress(CeremonyError):
+        newest = await peer_objects.find_newest_trust(peers, pinned, now)
+    chain = await _read_chain(peers, pinned, newest, now)
+    valid: list[Order] = []
+    outdated: list[Order] = []
+    for raw in raws:
+        for document in reversed(chain):
+            with suppress(ProtocolError):
+                order = halt.open_order(raw, document, now)
+                (valid if document is chain[-1] else outdated).append(order)
+                break
+    halts = [order for order in outdated if order.body.action == "halt"]
+    return PeerOrders(chain[-1], NO_HALTS.union(valid + halts), NO_HALTS.union(outdated), results)
+
+
+async def _read_chain(
+    peers: Sequence[PeerLike], pinned: Trust, newest: Trust, now: WallMs
+) -> list[Trust]:
+    """Return the documents up to `newest`, oldest first, as far back as they can be found."""
+    keys = tuple(redis_keys.trust_key(pinned.domain, n) for n in range(1, newest.version))
+    known = {pinned.sha256: pinned}
+    for raw in (await peer_objects.read_unverified(peers, keys))[0]:
+        with suppress(ProtocolError):
+            document = trust_document.parse(raw, now)
+            known.setdefault(document.sha256, document)
+    chain = [newest]
+    while previous := known.get(chain[0].body.prev_sha256 or ""):
+        chain.insert(0, previous)
+    for index in range(1, len(chain)):
+        with suppress(ProtocolError):  # following the chain collects the keys that were retired
+            chain[index] = chain[index - 1].open_successor(chain[index].raw, now)
+    return chain

@@ -1,0 +1,153 @@
+"""End a halt or a quarantine: choose the halt, say what resumes, then sign and publish the clear.
+
+Without an ID, a read quorum must show that exactly one halt is in force. With fewer answers, the
+command could end another halt than the one that the user has in mind.
+"""
+
+import difflib
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from sidecar import clock
+from sidecar.authority.signing import object_signer, peer_objects
+from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
+from sidecar.cli.fleet_status import reports
+from sidecar.cli.halt import delivery
+from sidecar.cli.halt.scope import describe_effect, format_scope
+from sidecar.cli.options.peer_options import PeerTarget
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
+from sidecar.cli.output.trust_document import format_time
+from sidecar.core.decision.partial_halts import halt_reason
+from sidecar.core.issuer.fleet import Member
+from sidecar.core.objects.halt import CLEAR_ROLES, Order
+from sidecar.core.objects.trust import Role
+from sidecar.core.reason import Reason
+from sidecar.signer import Signer
+from sidecar.sync.redis_client import Peer
+
+
+def clear_halt(
+    target: PeerTarget, request: OrderRequest, keys: Sequence[Signer], output: str
+) -> None:
+    """Sign and publish a clear; if the request names no ID, for the only halt in force.
+
+    Raises:
+        CliError: nothing was signed, or no peer stored the clear.
+    """
+
+    async def read(peers: Sequence[Peer]) -> tuple[PeerOrders, list[Member]]:
+        now = clock.now().wall
+        found = await read_all_orders(peers, target.trust, now)
+        answering = peer_objects.answering(peers, found.results)
+        return found, await reports.read_instances(answering, found.trust, now)
+
+    found, members = target.run(read)
+    trust, halt_id = found.trust, request.clears or _only_halt(found, members)
+    halt = next((one for one in found.orders.active if one.body.halt_id == halt_id), None)
+    try:
+        object_signer.check_keys(trust, CLEAR_ROLES, keys, "a clear")
+        for line in _preview(found, members, halt_id, halt):
+            if output != "json" or line.startswith("warning:"):
+                console.print_text(line, err=True)
+        order = object_signer.make_order(
+            trust, delivery.fresh_id(), replace(request, clears=halt_id), keys, clock.now().wall
+        )
+    except CeremonyError as error:
+        if not found.answered:  # the keys may belong to a newer trust document
+            why = explain_failures(found.results)
+            raise CliError(f"clear: no peer answered {why}", console.UNAVAILABLE) from None
+        raise CliError(f"clear: {error}", console.BAD_DATA) from None
+    results = target.run(lambda peers: delivery.deliver(peers, trust, order))
+    undo = None
+    if halt is not None:
+        undo = format_command(
+            "halt", "--scope", format_scope(halt.body.scope), "--reason", halt.body.reason,
+            keys=("halt", trust.role_keys(Role.HALT).threshold),
+        )  # fmt: skip
+    fields: dict[str, object] = {"clear_id": order.body.halt_id, "clears": halt_id}
+    if output == "json":
+        fields["undo"] = undo
+    delivery.print_delivery("clear", trust, results, output, fields)
+    if undo and output != "json":
+        console.print_text("To undo this, halt again:", f"  {undo}", err=True)
+
+
+def _only_halt(found: PeerOrders, members: Sequence[Member]) -> str:
+    active, need = found.orders.active, found.trust.body.quorum.r
+    if len(active) == 1 and found.answered >= need:
+        return active[0].body.halt_id
+    for halt in sorted(active, key=lambda order: order.body.issued_at):
+        console.print_text(_describe(halt), f"  {_same_command(halt)}", err=True)
+    if found.answered < need:
+        raise CliError(
+            f"clear: without an ID, all halts must be known, but {found.answered} of {need} needed "
+            f"peers answered {explain_failures(found.results)}",
+            console.UNAVAILABLE,
+        )
+    if active:
+        raise CliError(
+            f"clear: {len(active)} halts are in force; choose one with a command above",
+            console.USAGE,
+        )
+    hint = "if requests are denied, see: epochgate status"
+    if names := _quarantined(members):
+        hint = f"the quarantine of {names} needs its ID, see: epochgate evidence"
+    raise CliError(f"clear: no halt is in force; {hint}", console.BAD_DATA)
+
+
+def _preview(
+    found: PeerOrders, members: Sequence[Member], halt_id: str, halt: Order | None
+) -> Iterator[str]:
+    others = [order for order in found.orders.active if order is not halt]
+    if halt is not None:
+        yield f"Ending {_describe(halt)}"
+        scope = halt.body.scope
+        released = [member.name for member in members if _stops([halt], member)]
+        held = {member.name for member in members if _stops(others, member)}
+        if names := [name for name in released if name not in held]:
+            count = reports.count_instances(len(names), len(members))
+            yield f"{count} will no longer be halted: {reports.list_names(names)}"
+        else:
+            yield f"The halt applied to {describe_effect(scope.kind, scope.value)}."
+    elif halt_id in found.orders.cleared:
+        yield f"warning: clear: {halt_id} was cleared before"
+    elif quarantined := _quarantined(members):
+        yield f"The quarantine of {quarantined} ends if {halt_id} is the ID of its evidence."
+        yield "This cannot be undone. To stop an instance again, see: epochgate halt --help"
+    elif found.answered:
+        nearest = difflib.get_close_matches(halt_id, [one.body.halt_id for one in others], n=1)
+        yield (
+            f"warning: clear: no halt in force has the ID {halt_id}, so the clear can only end a "
+            f"quarantine{f'; the nearest ID is {nearest[0]}' if nearest else ''}"
+        )
+    for order in others:
+        yield f"Still in force: {_describe(order)}"
+        yield f"  {_same_command(order)}"
+
+
+def _stops(halts: Sequence[Order], member: Member) -> bool:
+    service = member.report.body.service
+    return any(halt_reason(halt.body.scope, service, member.name) for halt in halts)
+
+
+def _quarantined(members: Sequence[Member]) -> str:
+    code = Reason.QUARANTINED.code
+    return reports.list_names([one.name for one in members if code in one.report.body.reasons])
+
+
+def _describe(halt: Order) -> str:
+    body = halt.body
+    return (
+        f"halt {body.halt_id} ({format_scope(body.scope)}, by {body.requested_by} at "
+        f"{format_time(body.issued_at)}): {body.reason}"
+    )
+
+
+def _same_command(halt: Order) -> str:
+    """Return the running command for another halt."""
+    repeat = (*FLEET_OPTIONS, "--key", "--reason", "--by")
+    return format_command("clear", halt.body.halt_id, repeat=repeat)
