@@ -22,21 +22,33 @@ x-peer: &peer
   secrets: [reader, writer]
   restart: unless-stopped
 
-x-files: &files
-  - ../redis/redis.conf:/etc/peer/redis.conf:ro
-  - ../redis/users.acl:/etc/peer/users.acl:ro
-  - ../redis/render.sh:/etc/peer/render.sh:ro
-
 services:
   epochgate-peer-1:
     <<: *peer
-    volumes: *files
+    volumes: ["../redis:/etc/peer:ro", "peer-1-data:/data"]
   epochgate-peer-2:
     <<: *peer
-    volumes: *files
+    volumes: ["../redis:/etc/peer:ro", "peer-2-data:/data"]
   epochgate-peer-3:
     <<: *peer
-    volumes: *files
+    volumes: ["../redis:/etc/peer:ro", "peer-3-data:/data"]
+
+  # Only you can read the keys on the host. This container copies them to a volume and gives the copies
+  # to the user of the authority, so that no step on the host needs root.
+  keys:
+    image: epochgate:0.1.0
+    entrypoint: [install, -m, "0600", -o, "17117", -g, "17117"]
+    command: [/run/secret/beat.json, /run/secret/log.json, /run/epochgate/keys/]
+    user: "0:0"
+    network_mode: none
+    read_only: true
+    cap_drop: [ALL]
+    cap_add: [CHOWN, DAC_OVERRIDE, FOWNER]
+    security_opt: [no-new-privileges:true]
+    volumes:
+      - ./files/beat.json:/run/secret/beat.json:ro
+      - ./files/log.json:/run/secret/log.json:ro
+      - authority-keys:/run/epochgate/keys
 
   authority:
     image: epochgate:0.1.0
@@ -48,11 +60,13 @@ services:
       - ../examples/authority.yaml:/etc/epochgate/authority.yaml:ro
       - ./files/trust.json:/etc/epochgate/trust/trust.json:ro
       - ./files/writer:/etc/epochgate/redis/writer:ro
-      # The keys must have mode 0600 and belong to UID 17117.
-      - ./files/beat.json:/run/epochgate/keys/beat.json:ro
-      - ./files/log.json:/run/epochgate/keys/log.json:ro
+      - authority-keys:/run/epochgate/keys:ro
       - authority-state:/var/lib/epochgate
-    depends_on: [epochgate-peer-1, epochgate-peer-2, epochgate-peer-3]
+    depends_on:
+      keys: {condition: service_completed_successfully}
+      epochgate-peer-1: {condition: service_started}
+      epochgate-peer-2: {condition: service_started}
+      epochgate-peer-3: {condition: service_started}
     restart: unless-stopped
 
   # This service takes the place of a model. As in a pod, it shares the loopback interface with the
@@ -89,5 +103,9 @@ secrets:
   writer: {file: ./files/writer}
 
 volumes:
+  peer-1-data:
+  peer-2-data:
+  peer-3-data:
+  authority-keys:
   authority-state:
   sidecar-state:

@@ -27,6 +27,10 @@ spec:
     timeout: 300ms
   audit:
     dir: /var/lib/epochgate/audit
+    # Older records are deleted; to keep them, add a sink. Three days at 10 requests per second take up
+    # to 5 GiB. The sidecar warns at 80 % of the budget, and denies requests at 100 % (EG703).
+    retention: 72h
+    diskBudget: 8GiB
     # Systems to which the log is copied. If a sink is required, the gate closes while a record has been
     # waiting for longer than maxLag (EG703).
     # sinks:

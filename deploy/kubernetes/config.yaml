@@ -27,7 +27,7 @@ data:
         drift: 2000ppm
         poll: 250ms
         timeout: 300ms
-      audit: {dir: /var/lib/epochgate/audit}
+      audit: {dir: /var/lib/epochgate/audit, retention: 72h, diskBudget: 8GiB}
       drain: {delay: 5s, timeout: 25s}
       log: {level: info}
 ---

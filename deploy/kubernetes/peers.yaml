@@ -29,13 +29,13 @@ spec:
       enableServiceLinks: false
       securityContext:
         fsGroup: 999
-      # Run each peer on another node.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: epochgate-peer}
+      # Two peers on one node would fail together. A peer stays Pending until it has a node of its own.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: epochgate-peer}
       initContainers:
         - name: users
           image: valkey/valkey:8.1
@@ -111,13 +111,13 @@ spec:
       enableServiceLinks: false
       securityContext:
         fsGroup: 999
-      # Run each peer on another node.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: epochgate-peer}
+      # Two peers on one node would fail together. A peer stays Pending until it has a node of its own.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: epochgate-peer}
       initContainers:
         - name: users
           image: valkey/valkey:8.1
@@ -193,13 +193,13 @@ spec:
       enableServiceLinks: false
       securityContext:
         fsGroup: 999
-      # Run each peer on another node.
-      topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: epochgate-peer}
+      # Two peers on one node would fail together. A peer stays Pending until it has a node of its own.
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {app.kubernetes.io/name: epochgate-peer}
       initContainers:
         - name: users
           image: valkey/valkey:8.1
@@ -250,3 +250,12 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: 1Gi}}
+---
+# When nodes are drained, a quorum of the peers keeps running.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: epochgate-peer}
+spec:
+  minAvailable: 2
+  selector:
+    matchLabels: {app.kubernetes.io/name: epochgate-peer}

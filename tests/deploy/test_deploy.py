@@ -153,6 +153,28 @@ def test_peers_are_three_servers_that_do_not_know_each_other() -> None:
     assert {peer["spec"]["replicas"] for peer in peers} == {1}
 
 
+def test_two_peers_never_share_a_node_and_are_not_evicted_together() -> None:
+    """A spread constraint is met by three peers on one node, if the cluster has no other yet."""
+    all_peers = {"matchLabels": {"app.kubernetes.io/name": "epochgate-peer"}}
+    for number in (1, 2, 3):
+        pod = named("StatefulSet", f"epochgate-peer-{number}")["spec"]["template"]["spec"]
+        terms = pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+        assert terms == [{"topologyKey": "kubernetes.io/hostname", "labelSelector": all_peers}]
+    budget = named("PodDisruptionBudget", "epochgate-peer")["spec"]
+    assert budget == {"minAvailable": 2, "selector": all_peers}
+
+
+def test_the_audit_log_of_ten_requests_a_second_fits_its_volume() -> None:
+    audit = documents(DEPLOY / "examples" / "sidecar.yaml")[0]["spec"]["audit"]
+    kept_bytes = 10 * 2000 * 3600 * int(audit["retention"].removesuffix("h"))
+    budget_gib = int(audit["diskBudget"].removesuffix("GiB"))
+    assert 0 < kept_bytes < 0.8 * budget_gib * 2**30, "the sidecar warns at 80 %"
+    for pod in (GATE, REDIRECTED):
+        size = next(v for v in pod["volumes"] if v["name"] == "state")["emptyDir"]["sizeLimit"]
+        assert budget_gib < int(size.removesuffix("Gi"))
+        assert pod["initContainers"][-1]["resources"]["requests"]["ephemeral-storage"] == size
+
+
 # Redirection.
 
 
@@ -218,7 +240,7 @@ COMPOSE = documents(DEPLOY / "compose" / "compose.yaml")[0]
 def test_compose_mounts_files_that_are_shipped_or_the_operators_own() -> None:
     mounts = [m for service in COMPOSE["services"].values() for m in service["volumes"]]
     local = [mount.split(":")[0] for mount in mounts if mount.startswith(".")]
-    missing = [name for name in local if not (DEPLOY / "compose" / name).is_file()]
+    missing = [name for name in local if not (DEPLOY / "compose" / name).exists()]
     assert local
     assert {str(Path(name).parent) for name in missing} <= {"files"}
 
@@ -227,6 +249,14 @@ def test_compose_publishes_the_gate_and_not_the_service_behind() -> None:
     published = [port for item in COMPOSE["services"].values() for port in item.get("ports", [])]
     assert published == ["127.0.0.1:17001:17001", "127.0.0.1:17011:17011"]
     assert COMPOSE["services"]["sidecar"]["network_mode"] == "service:upstream"
+
+
+def test_each_peer_of_compose_has_a_folder_of_its_own_that_it_can_write() -> None:
+    for number in (1, 2, 3):
+        peer = COMPOSE["services"][f"epochgate-peer-{number}"]
+        assert peer["command"][-1].endswith("--dir /data")
+        assert f"peer-{number}-data:/data" in peer["volumes"]
+        assert f"peer-{number}-data" in COMPOSE["volumes"]
 
 
 # Configurations.
@@ -275,6 +305,3 @@ def test_sidecars_and_authorities_talk_to_the_same_peers(etc: Callable[[str], Pa
 def test_the_manifests_hold_the_examples(role: str) -> None:
     held = named("ConfigMap", f"epochgate-{role}")["data"][f"{role}.yaml"]
     assert yaml.safe_load(held) == documents(DEPLOY / "examples" / f"{role}.yaml")[0]
-
-
-# Users of a peer.

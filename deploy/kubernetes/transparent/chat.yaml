@@ -87,9 +87,9 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}
-          # Enough for spec.workers up to 4: see docs/scaling.md.
+          # Enough memory for spec.workers up to 4: see docs/scaling.md.
           resources:
-            requests: {cpu: 100m, memory: 96Mi}
+            requests: {cpu: 100m, memory: 96Mi, ephemeral-storage: 10Gi}
             limits: {memory: 256Mi}
           volumeMounts:
             - {name: config, mountPath: /etc/epochgate/config, readOnly: true}
@@ -134,7 +134,8 @@ spec:
         # An emptyDir survives a crash of the sidecar, but not the end of the pod. The section "Where
         # the state lives" in docs/kubernetes.md describes the alternative.
         - name: state
-          emptyDir: {sizeLimit: 2Gi}
+          # Larger than audit.diskBudget, which applies to the log of each worker.
+          emptyDir: {sizeLimit: 10Gi}
 ---
 # Clients connect to the port of the service.
 apiVersion: v1
