@@ -6,7 +6,7 @@ makes is run on this code.
 
 from collections.abc import Mapping
 
-from sidecar.cli.cel import tree
+from sidecar.cli.cel import precompiled, tree
 from sidecar.cli.cel.complaint import explain_complaint
 from sidecar.cli.cel.error import CelError
 from sidecar.cli.cel.hint import limit_hint
@@ -17,11 +17,8 @@ from sidecar.cli.output import console as terminal
 from sidecar.core.rules.expression.checking import CodeError, check_code
 from sidecar.core.rules.expression.value_types import Type
 from sidecar.core.rules.policy_body import ExpressionBody
+from sidecar.installation import install_command
 
-MISSING = (
-    "expressions of policies are compiled with cel-expr-python, which is not installed; "
-    "pip install 'epochgate[policy]' (only where policies are built, no sidecar needs it)"
-)
 UNREADABLE = "this version of the CEL library is not supported; install cel-expr-python 0.1.3"
 
 
@@ -34,12 +31,18 @@ def compile_expression(text: str, names: Mapping[str, Type]) -> tuple[Expression
 
     Raises:
         CelError: The expression is not valid; with the place and a hint.
-        CliError: The extra `policy` is not installed.
+        CliError: The extra `policy` is not installed, and no shipped policy has the expression.
     """
     try:
         from sidecar.cli.cel import library  # noqa: PLC0415  # an optional dependency
     except ModuleNotFoundError:
-        raise terminal.CliError(MISSING, terminal.UNAVAILABLE) from None
+        if found := precompiled.find(text, names):
+            return found
+        raise terminal.CliError(
+            f"`{' '.join(text.split())}`: compiling this expression needs the extra `policy` on "
+            f"this machine, but not on sidecars; run: {install_command('policy')}",
+            terminal.UNAVAILABLE,
+        ) from None
     try:
         checked = tree.read(library.compile_text(text, names))
     except library.ComplaintError as complaint:

@@ -109,6 +109,6 @@ def test_without_the_library_the_error_names_the_extra(monkeypatch: pytest.Monke
     monkeypatch.setitem(
         sys.modules, "cel_expr_python", None
     )  # how the import system says: not here
-    with pytest.raises(CliError, match=r"epochgate\[policy\]") as raised:
+    with pytest.raises(CliError, match=r"extra `policy`.*install 'cel-expr-python") as raised:
         compile_expression("true", {})
     assert raised.value.exit_code == UNAVAILABLE

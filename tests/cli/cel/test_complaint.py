@@ -39,7 +39,7 @@ def test_operators_are_shown_as_they_are_written(function: str, written: str) ->
 
 
 def test_an_unknown_overload_leads_to_the_document() -> None:
-    assert explain_overload("string_reverse", "reverse")[1].startswith("docs/expressions.md")
+    assert explain_overload("string_reverse", "reverse")[1].startswith("`epochgate examples docs/")
 
 
 def test_each_limit_has_a_hint() -> None:
