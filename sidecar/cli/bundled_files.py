@@ -1,7 +1,7 @@
 """Find the policies, deployment files and documentation that come with Epochgate.
 
-A wheel installs them into `epochgate_files`, beside the package. They are not inside it, so that a
-clone and a wheel have the same code digest.
+A wheel installs them into `epochgate_files`, beside the package. They are not inside it, because
+the scripts among them would then change the code digest.
 """
 
 from pathlib import Path

@@ -75,7 +75,7 @@ Running. Change a rule and roll it out, in another terminal:
   epochgate policy publish policy.yaml --config authority.yaml
   epochgate epoch issue --policy policy.yaml --keep --watch --config authority.yaml {keys}
   epochgate epoch rollback --watch --config authority.yaml {keys}
-The walk-through with every step and what it prints: docs/rollouts.md
+The walk-through with every step and what it prints: epochgate examples docs/rollouts.md
 
 Ctrl-C ends it.
 """

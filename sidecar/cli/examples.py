@@ -1,0 +1,120 @@
+"""`epochgate examples`: list, print and write the files that come with Epochgate."""
+
+import difflib
+import re
+from collections.abc import Sequence
+from itertools import takewhile
+from pathlib import Path, PurePosixPath
+
+import click
+
+from sidecar.cli import bundled_files
+from sidecar.cli.output import console
+
+_FENCE = "sidecar/fence"
+_PLOTS = "benchmarks/plots"
+_FOLDERS = ("policies", "deploy", "docs", _FENCE, _PLOTS)
+# File -> the folders that it refers to, which are written with it.
+_NEEDS = {
+    "deploy/compose/compose.yaml": ("deploy/redis", "deploy/examples"),
+    "deploy/kubernetes/kustomization.yaml": ("deploy/redis",),
+    "deploy/kubernetes/fence/kustomization.yaml": (_FENCE,),
+    "docs/benchmarks.md": (_PLOTS,),
+}
+# In a clone, the same folders can contain keys, passwords and the results of builds.
+_LOCAL = re.compile(r"(/\.|^deploy/compose/files/)(?!\.?gitignore$)|\.(pyc|so|key|pem)$")
+
+EXAMPLES = """\b
+Examples:
+  epochgate examples policies                   # list the policies
+  epochgate examples policies/vllm.yaml         # print one file
+  epochgate examples docs/halts.md              # print a page of the documentation
+  epochgate examples policies --out examples    # write examples/policies/
+"""
+
+
+def _complete(_context: click.Context, _parameter: click.Parameter, start: str) -> list[str]:
+    return [name for name in (*_FOLDERS, *_all_files()) if name.startswith(start)]
+
+
+@click.command(epilog=EXAMPLES)
+@click.argument("names", nargs=-1, metavar="[NAME]...", shell_complete=_complete)
+@click.option(
+    "--out",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Write the files below this folder, with the paths that the list shows.",
+)
+@click.option("--force", is_flag=True, help="With --out, replace files that have other content.")
+def examples(names: tuple[str, ...], out: Path | None, *, force: bool) -> None:
+    """List, print or write the policies, deployment files and documentation of this release.
+
+    NAME is a file or a folder, such as policies, deploy/compose or docs/halts.md. The default is
+    all files. Without --out, the command prints a single file, or lists several files.
+    """
+    files = _select(names or _FOLDERS)
+    if out is not None:
+        needed = _select([folder for name in files for folder in _NEEDS.get(name, ())])
+        _write(sorted({*files, *needed}), out, force=force)
+    elif len(files) == 1:
+        console.print_document(bundled_files.path(files[0]).read_bytes())
+    else:
+        console.table(("name", "content"), [(name, _summary(name)) for name in files])
+        console.print_text(
+            "To print a file, give its name. To write these files here, add: --out .", err=True
+        )
+
+
+def _all_files() -> list[str]:
+    names = (
+        f"{folder}/{path.relative_to(bundled_files.path(folder))}"
+        for folder in _FOLDERS
+        for path in sorted(bundled_files.path(folder).rglob("*"), key=lambda p: (p.parent, p))
+        if path.is_file()
+    )
+    return [name for name in names if not _LOCAL.search(name)]
+
+
+def _select(names: Sequence[str]) -> list[str]:
+    """Return the files that have one of these names, or that are in such a folder."""
+    known = _all_files()
+    selected = []
+    for name in names:
+        files = [file for file in known if PurePosixPath(file).is_relative_to(name)]
+        if not files:
+            near = [file for file in known if name in file][:3]
+            near = near or difflib.get_close_matches(name, [*_FOLDERS, *known], n=1)
+            advice = f"did you mean {' or '.join(near)}?" if near else "see: epochgate examples"
+            raise console.CliError(f"{name}: no such example; {advice}", console.USAGE)
+        selected += files
+    return list(dict.fromkeys(selected))
+
+
+def _summary(name: str) -> str | None:
+    """Return the kind of a manifest, or the beginning of the first heading or comment of a file."""
+    if name.startswith("policies/invalid/"):
+        return "A mistake and its error message"
+    text = bundled_files.path(name).read_text("utf-8", errors="replace")
+    kind = re.search(r"^kind: (\w+)", text, re.MULTILINE) if name.endswith(".yaml") else None
+    if kind and kind[1] in {"RouteTable", "GatePolicyTest", "Kustomization"}:
+        return kind[1]
+    comment = takewhile(lambda line: line.startswith("#"), text.splitlines())
+    prose = " ".join(line[2:] for line in comment if not re.match(r"#!|# (yaml-|ruff:)", line))
+    return re.split(r"[.:;](?: |$)", prose)[0] or (kind[1] if kind else None)
+
+
+def _write(files: Sequence[str], out: Path, *, force: bool) -> None:
+    contents = {out / name: bundled_files.path(name).read_bytes() for name in files}
+    due = [
+        path for path, body in contents.items() if not path.exists() or path.read_bytes() != body
+    ]
+    edited = [str(path) for path in due if path.exists()]
+    if edited and not force:
+        raise console.CliError(
+            f"{', '.join(edited)}: already there with other content, so nothing was written; "
+            "choose another --out, or add --force to replace"
+        )
+    for path in due:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(contents[path])
+    folders = ", ".join(sorted({str(out / name.partition("/")[0]) for name in files}))
+    console.print_text(f"ok: {folders}: {len(due)} written, {len(files) - len(due)} already there")

@@ -1,0 +1,63 @@
+"""`epochgate examples`. tests/walkthroughs/test_wheel.py runs it without a clone."""
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from sidecar.cli import bundled_files
+from sidecar.cli.examples import examples
+from tests.paths import ROOT
+
+
+def run(*arguments):
+    return CliRunner().invoke(examples, [str(word) for word in arguments], catch_exceptions=False)
+
+
+def test_a_folder_is_listed_and_a_file_is_printed():
+    rows = [line.split(maxsplit=1) for line in run("./policies/").stdout.splitlines()]
+    assert [
+        "policies/openai.yaml",
+        "Any service with an OpenAI-compatible API, such as vLLM",
+    ] in rows
+    assert run("docs/halts.md").stdout_bytes == (ROOT / "docs/halts.md").read_bytes()
+
+
+@pytest.mark.parametrize(
+    ("name", "advice"),
+    [("polices", "mean policies?"), ("vllm", "policies/vllm.yaml"), ("../LICENSE", "see: epoch")],
+)
+def test_an_unknown_name_gets_advice(name, advice):
+    done = run(name)
+    assert done.exit_code == 64
+    assert advice in done.stderr
+
+
+def test_an_edited_file_is_replaced_only_with_force(tmp_path):
+    run("policies", "--out", tmp_path)
+    assert ": 0 written" in run("policies", "--out", tmp_path).stdout
+    edited = tmp_path / "policies/vllm.yaml"
+    edited.write_text("mine")
+    assert str(edited) in run("--out", tmp_path).stderr
+    assert (edited.read_text(), (tmp_path / "docs").exists()) == ("mine", False)
+    assert ": 1 written" in run("policies", "--out", tmp_path, "--force").stdout
+    assert edited.read_text() == (ROOT / "policies/vllm.yaml").read_text()
+
+
+@pytest.mark.parametrize("variant", [".", "fence", "transparent"])
+def test_manifests_are_written_with_the_files_that_they_name(tmp_path, variant):
+    run("deploy/kubernetes", "--out", tmp_path)
+    folder = tmp_path / "deploy/kubernetes" / variant
+    for generated in yaml.safe_load((folder / "kustomization.yaml").read_text())[
+        "configMapGenerator"
+    ]:
+        assert [name for name in generated["files"] if not (folder / name).is_file()] == []
+
+
+def test_keys_and_passwords_in_a_clone_are_no_examples(tmp_path, monkeypatch):
+    clone, out = tmp_path / "clone", tmp_path / "out"
+    for name in ("compose/files/.gitignore", "compose/files/writer", "a.key", ".epochgate/writer"):
+        (clone / "deploy" / name).parent.mkdir(parents=True, exist_ok=True)
+        (clone / "deploy" / name).touch()
+    monkeypatch.setattr(bundled_files, "path", clone.joinpath)
+    run("deploy", "--out", out)
+    assert [path.name for path in out.rglob("*") if path.is_file()] == [".gitignore"]
