@@ -14,6 +14,9 @@ VENV := .venv
 PY := $(VENV)/bin/python
 READY := $(VENV)/.installed
 PIP := $(PY) -m pip --disable-pip-version-check --no-input
+# Put before a command that can be silent for minutes on a busy machine.
+PROGRESS := SECONDS=0; while sleep 5 >/dev/null 2>&1 && kill -0 $$$$ 2>/dev/null; do \
+  echo "  still running after $$SECONDS s"; done & disown; trap "kill $$!" EXIT;
 # Interpreters to try, first one that runs and is new enough wins. Override: make test PYTHON=/path
 PYTHON ?= python3.11 python3.12 python3.13 python3
 UV := uv==0.13.9
@@ -35,7 +38,8 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
   tests/core/follower
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
-  simulate-long model late chaos peers evidence mutants interop expressions fuzz fuzz-differential docs bench lock venv clean
+  simulate-long model late chaos peers evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
+  first-minute lock venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -119,13 +123,16 @@ fuzz-differential: $(READY) ## mutated requests through the proxy, read by other
 docs: $(READY) ## make the reference pages in docs/ from the code
 	@$(PY) -m tests.reference
 
+policies: $(READY) ## compile the expressions of policies/ into the package, after you changed one
+	@$(PY) -m tests.policies.precompile
+
 bench: $(COMPILED)/.built ## run one benchmark: NAME=decide
 	@$(PY) -m benchmarks $(NAME)
 
 # Keeps the versions already pinned, unless UPGRADE=1. uv resolves for all platforms at once and is
 # needed for nothing else, hence not in the lock.
 lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
-	@$(PIP) install --quiet '$(UV)'
+	@$(PROGRESS) $(PIP) install --quiet '$(UV)'
 	@$(COMPILE) pyproject.toml --output-file requirements.lock
 	@$(COMPILE) pyproject.toml --extra demo --group dev --output-file requirements-dev.lock
 	@$(COMPILE) --group fuzz --output-file requirements-fuzz.lock
@@ -154,14 +161,14 @@ $(VENV)/.locked: requirements-dev.lock
 	  exit 1; \
 	fi; \
 	echo "making $(VENV) with $$found ($$("$$found" -c 'import platform; print(platform.python_version())'))"; \
-	"$$found" -m venv $(VENV)
-	@echo "installing the packages of requirements-dev.lock, hashes checked"
-	@$(PIP) install --quiet --require-hashes -r requirements-dev.lock
+	$(PROGRESS) "$$found" -m venv $(VENV)
+	@echo "installing the $$(grep -c '==' $<) packages of $<, hashes checked; this happens once and can take minutes"
+	@$(PROGRESS) $(PIP) install --quiet --require-hashes -r requirements-dev.lock
 	@touch $@
 
 $(VENV)/.fuzzer: requirements-fuzz.lock $(READY)
 	@echo "installing the packages of requirements-fuzz.lock, hashes checked"
-	@$(PIP) install --quiet --require-hashes -r requirements-fuzz.lock
+	@$(PROGRESS) $(PIP) install --quiet --require-hashes -r requirements-fuzz.lock
 	@touch $@
 
 # From a copy, because the build leaves its libraries beside the sources, where they would be taken
@@ -171,12 +178,13 @@ $(COMPILED)/.built: $(READY) $(shell find sidecar tests -name '*.py') $(shell fi
 	@rm -rf $(COMPILED) build/wheel build/source
 	@mkdir -p build/source
 	@cp -r sidecar policies deploy docs benchmarks pyproject.toml README.md LICENSE .gitignore build/source
-	@HATCH_BUILD_HOOK_ENABLE_MYPYC=true $(PIP) wheel --quiet --no-deps --no-build-isolation \
+	@$(PROGRESS) HATCH_BUILD_HOOK_ENABLE_MYPYC=true $(PIP) wheel --quiet --no-deps --no-build-isolation \
 	  --wheel-dir build/wheel build/source
 	@$(PY) -m zipfile -e build/wheel/*.whl $(COMPILED)
 	@cp -r tests benchmarks policies deploy docs pyproject.toml README.md $(COMPILED)
 	@touch $@
 
 $(READY): $(VENV)/.locked pyproject.toml
-	@$(PIP) install --quiet --no-deps --no-build-isolation --editable .
+	@echo "installing Epochgate into $(VENV)"
+	@$(PROGRESS) $(PIP) install --quiet --no-deps --no-build-isolation --editable .
 	@touch $@
