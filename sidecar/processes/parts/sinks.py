@@ -29,6 +29,7 @@ from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
+from sidecar.installation import install_command
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.randomness import fresh_bytes
 from sidecar.telemetry import logs
@@ -226,7 +227,7 @@ def _make_exporter(
             try:
                 from sidecar.audit.sinks.otlp import OtlpPost  # noqa: PLC0415
             except ModuleNotFoundError:
-                details = "opentelemetry-proto is not installed: pip install 'epochgate[otlp]'"
+                details = f"the extra `otlp` is not installed; run: {install_command('otlp')}"
                 raise StartError(f"sink {settings.name}: kind otlp: {details}") from None
             return OtlpPost(settings, config.service, thread)
         case "stdout":

@@ -229,7 +229,7 @@ def test_a_missing_otlp_package_is_reported_at_start(
     monkeypatch.delitem(sys.modules, "sidecar.audit.sinks.otlp", raising=False)
     missing = "opentelemetry.proto.collector.logs.v1.logs_service_pb2"
     monkeypatch.setitem(sys.modules, missing, None)
-    with pytest.raises(StartError, match=r"sink s: kind otlp: .*pip install 'epochgate\[otlp\]'"):
+    with pytest.raises(StartError, match=r"sink s: kind otlp: .*pip install opentelemetry-proto"):
         Rig(tmp_path, settings("otlp", "http://h/v1/logs"))
 
 
