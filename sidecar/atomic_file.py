@@ -16,6 +16,7 @@ Source: fsync(2); rename(2); link(2); fallocate(2).
 import contextlib
 import ctypes
 import errno
+import fcntl
 import os
 from pathlib import Path
 
@@ -26,8 +27,12 @@ MARGIN_BYTES = 16 * 1024  # extra space of a spare, because the next file may be
 _KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE, linux/falloc.h
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_fallocate = _libc.fallocate
-_fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_longlong, ctypes.c_longlong)
+_fallocate = getattr(_libc, "fallocate", None)  # only Linux has it
+if _fallocate is not None:
+    _fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_longlong, ctypes.c_longlong)
+
+_FULL_SYNC: int | None = getattr(fcntl, "F_FULLFSYNC", None)  # only macOS has it
+_NO_FULL_SYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
 
 _FLAGS = os.O_WRONLY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -70,6 +75,8 @@ def allocate(descriptor: int, size: int) -> int:
         descriptor: Descriptor that is open for writing.
         size: Bytes from the start of the file.
     """
+    if _fallocate is None:
+        return errno.ENOSYS
     while _fallocate(descriptor, _KEEP_SIZE, 0, size) != 0:
         number = ctypes.get_errno()
         if number != errno.EINTR:
@@ -97,7 +104,7 @@ def _write_file(path: Path, body: bytes, mode: int, flags: int, margin: int = MA
         if margin:
             # an error is ignored: the extra space is optional
             allocate(descriptor, len(body) + margin)
-        os.fsync(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)
 
@@ -117,6 +124,35 @@ def _keep_spare(path: Path, kept: Path, mode: int) -> None:
             os.close(descriptor)
 
 
+def sync(descriptor: int) -> None:
+    """Make a file durable. On macOS, fsync alone would leave it in the cache of the drive.
+
+    Raises:
+        OSError: it is unknown whether the file is durable.
+    """
+    if _FULL_SYNC is not None:
+        try:
+            fcntl.fcntl(descriptor, _FULL_SYNC)
+        except OSError as error:
+            if error.errno not in _NO_FULL_SYNC:  # some network file systems have only fsync
+                raise
+        else:
+            return
+    os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Make content and size of a file durable, but not necessarily its dates.
+
+    Raises:
+        OSError: it is unknown whether the content is durable.
+    """
+    if _FULL_SYNC is None and hasattr(os, "fdatasync"):
+        os.fdatasync(descriptor)
+    else:
+        sync(descriptor)
+
+
 def sync_folder(folder: Path) -> None:
     """Make created, renamed and removed files in a folder durable.
 
@@ -125,6 +161,6 @@ def sync_folder(folder: Path) -> None:
     """
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        os.fsync(descriptor)
+        sync(descriptor)
     finally:
         os.close(descriptor)

@@ -2,7 +2,8 @@
 
 The boot-time clock is read first. If the process is paused between the two reads, the wall clock
 reading is later, which can only shorten a lease. CLOCK_BOOTTIME is used instead of CLOCK_MONOTONIC,
-because it continues while the machine is suspended, and so does the time of a lease.
+because it continues while the machine is suspended, and so does the time of a lease. macOS has no
+such name: there, CLOCK_MONOTONIC_RAW continues during sleep, unlike the clock of `time.monotonic`.
 
 Functions that need the time have a parameter of type `Clock`. Source: clock_gettime(2).
 """
@@ -14,7 +15,7 @@ from sidecar.core.instant import NS_PER_MS, Now
 
 Clock = Callable[[], Now]
 
-_boottime = time.CLOCK_BOOTTIME
+_boottime: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC_RAW)
 _read = time.clock_gettime_ns
 _wall = time.time_ns
 

@@ -1,5 +1,7 @@
 """The order of a durable replacement, and that a failure leaves what was there."""
 
+import errno
+import fcntl
 import os
 from pathlib import Path
 
@@ -116,3 +118,26 @@ def test_there_is_a_spare_from_the_first_file_on_and_without_links(
         mounted.fill(disk)
         atomic_file.replace(disk / "x", b"second" * 1000, spare=True)
         assert (disk / "x").read_bytes() == b"second" * 1000
+
+
+@pytest.mark.parametrize("sync", [atomic_file.sync, atomic_file.sync_data])
+@pytest.mark.parametrize(
+    ("error", "outcome"), [(0, ["drive"]), (errno.ENOTSUP, ["fsync"]), (errno.EIO, ["raised"])]
+)
+def test_macos_flushes_the_drive_and_hides_no_failure(monkeypatch, sync, error, outcome) -> None:
+    seen = []
+
+    def control(descriptor, command):
+        assert (descriptor, command) == (7, 51)
+        if error:
+            raise OSError(error, os.strerror(error))
+        seen.append("drive")
+
+    monkeypatch.setattr(atomic_file, "_FULL_SYNC", 51)
+    monkeypatch.setattr(fcntl, "fcntl", control)
+    monkeypatch.setattr(os, "fsync", lambda _: seen.append("fsync"))
+    try:
+        sync(7)
+    except OSError:
+        seen.append("raised")
+    assert seen == outcome

@@ -21,6 +21,8 @@ from sidecar.fence.check import Clocks, Refusal
 
 EXEMPT_METHODS = frozenset({b"GET", b"HEAD"})
 Headers = Sequence[tuple[bytes, bytes]]
+# The clock of the sidecar, on Linux and on macOS.
+_BOOTTIME = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC_RAW)
 
 
 def read_clocks() -> Clocks:
@@ -29,7 +31,7 @@ def read_clocks() -> Clocks:
     The boot time is read first, so that a pause between the two reads can only make the result
     later.
     """
-    boot_ns = time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+    boot_ns = time.clock_gettime_ns(_BOOTTIME)
     return Clocks(boot_ns // 1_000_000, time.time_ns() // 1_000_000)
 
 

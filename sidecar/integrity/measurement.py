@@ -23,6 +23,7 @@ Rules:
 
 import asyncio
 import os
+import platform
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -157,8 +158,9 @@ class Measurer:
         return self._measurement()
 
     def _measure_until_stopped(self, on_measurement: Callable[[Measurement], None]) -> None:
-        with suppress(OSError):  # not every platform permits it; the pauses must then be enough
-            os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), _NICE)
+        if platform.system() == "Linux":  # elsewhere, the ID of a thread can name another process
+            with suppress(OSError):  # a sandbox may forbid it; the pauses must then be enough
+                os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), _NICE)
         self._on_measurement = on_measurement
         while not self._stop.is_set():
             self._resumed = self._clock().boot

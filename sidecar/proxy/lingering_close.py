@@ -16,6 +16,7 @@ import select
 import socket
 import struct
 import termios
+from contextlib import suppress
 from typing import Any
 
 from sidecar.core.decision.gate import Denial
@@ -30,6 +31,7 @@ DISCARD_MAX_BYTES = 64 * 1024
 RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER of 0 s: the kernel sends RST instead of FIN
 
 _INT = struct.Struct("i")
+_CLOSED_BY_CLIENT: int = getattr(select, "POLLRDHUP", select.POLLHUP)  # Linux, or macOS
 
 
 class LingeringClose(asyncio.Protocol):
@@ -98,7 +100,8 @@ class LingeringClose(asyncio.Protocol):
         self._ending = True
         sock: Any = self._transport.get_extra_info("socket")
         if sock is not None:
-            sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
+            with suppress(OSError):  # macOS refuses options after the client has reset it
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
         self._transport.abort()
 
     def evict(self) -> None:
@@ -118,7 +121,7 @@ class LingeringClose(asyncio.Protocol):
         try:
             (queued,) = _INT.unpack(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(_INT.size)))
         except OSError:
-            queued = 0  # the connection has closed
+            queued = 0  # the connection has closed, or this is macOS
         return self._unsent_bytes + int(queued)
 
     def _is_client_gone(self) -> bool:
@@ -127,7 +130,7 @@ class LingeringClose(asyncio.Protocol):
         if sock is None or sock.fileno() < 0:
             return True
         poll = select.poll()
-        poll.register(sock.fileno(), 0 if self._context.half_close else select.POLLRDHUP)
+        poll.register(sock.fileno(), 0 if self._context.half_close else _CLOSED_BY_CLIENT)
         return bool(poll.poll(0))  # poll always reports errors and the end of both sides
 
     def _refuse(self, admission: Admission) -> None:

@@ -16,10 +16,10 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.sync.peer_diagnosis import CLOSED_AFTER_HANDSHAKE, describe_error
 from sidecar.sync.resp import ErrorReplyError, Reply, ReplyReader, encode
 
-KEEPALIVE = {  # ends a subscription 25 s after its peer has disappeared
-    socket.TCP_KEEPIDLE: 10,
-    socket.TCP_KEEPINTVL: 5,
-    socket.TCP_KEEPCNT: 3,
+# Ends a subscription 25 s after its peer has disappeared. macOS calls TCP_KEEPIDLE TCP_KEEPALIVE.
+_KEEPALIVE = {"TCP_KEEPIDLE": 10, "TCP_KEEPALIVE": 10, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
+KEEPALIVE: dict[int, int] = {
+    getattr(socket, name): value for name, value in _KEEPALIVE.items() if hasattr(socket, name)
 }
 
 

@@ -199,7 +199,7 @@ def truncate(path: Path, size: int) -> None:
     descriptor = open_segment(path)
     try:
         os.ftruncate(descriptor, size)
-        os.fsync(descriptor)
+        atomic_file.sync(descriptor)
     finally:
         os.close(descriptor)
 
@@ -212,7 +212,7 @@ def sync(path: Path) -> None:
     """
     descriptor = open_segment(path)
     try:
-        os.fdatasync(descriptor)
+        atomic_file.sync_data(descriptor)
         release_space(descriptor)
     finally:
         os.close(descriptor)

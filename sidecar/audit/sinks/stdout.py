@@ -57,6 +57,9 @@ class StandardOutput:
         if not self._is_pipe:
             # Linux reports a socket as writable while three quarters of its buffer are free.
             return bool(select.select([], [self._descriptor], [], 0)[1])
+        if not hasattr(fcntl, "F_GETPIPE_SZ"):
+            # macOS does not tell the capacity. The size of its pipes is the number of unread bytes.
+            return os.fstat(self._descriptor).st_size == 0
         unread = struct.unpack("i", fcntl.ioctl(self._descriptor, termios.FIONREAD, b"\0" * 4))[0]
         capacity: int = fcntl.fcntl(self._descriptor, fcntl.F_GETPIPE_SZ)
         # A pipe consists of pages, and short writes leave some of them half empty. One quarter for

@@ -9,6 +9,7 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
+from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.format.segments import NoSpaceError
 
@@ -50,9 +51,9 @@ class Flush:
             OSError: the disk failed, or the segment file is not the one that was written.
         """
         for descriptor in self.full_segments:
-            os.fdatasync(descriptor)
+            atomic_file.sync_data(descriptor)
             segments.release_space(descriptor)
-        os.fdatasync(self.segment)
+        atomic_file.sync_data(self.segment)
         if not self._is_intact():
             raise OSError(
                 errno.EIO, "journal file was removed, moved or truncated", str(self.folder)

@@ -1,6 +1,7 @@
 """`epochgate intercept`: redirect the ports of the service to the sidecar with nftables rules."""
 
 import os
+import platform
 import shutil
 import subprocess
 from collections.abc import Callable, Sequence
@@ -195,6 +196,12 @@ def _run_nft(*arguments: str, script: str | None = None) -> str:
     Raises:
         CliError: nft is not installed, lacks permission, or reported an error.
     """
+    if platform.system() != "Linux":
+        raise CliError(
+            "intercept: nftables exists only on Linux; on this system, let the service listen on "
+            "127.0.0.1 and give clients the address of the sidecar",
+            UNAVAILABLE,
+        )
     path = shutil.which("nft") or shutil.which("nft", path=_PLACES)
     if path is None:
         raise CliError("nft: not found; install the package nftables", UNAVAILABLE)

@@ -16,6 +16,7 @@ from sidecar.telemetry.logs import Log
 
 # for the journal, peers, probes, the event loop, and connections that are about to be refused
 RESERVED = 128
+MACOS_OPEN_MAX = 10_240  # macOS reports no hard limit, but may refuse a soft limit above this
 PER_CONNECTION = 2  # to the client and to the upstream
 UPSTREAMS = 8  # assumed number of upstreams in the route table, each with its own warm connections
 
@@ -56,6 +57,8 @@ def _raise_limit() -> tuple[int, str]:
     """Raise the limit of open files; return the limit and a text that says where it comes from."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != hard:
+        if hard == resource.RLIM_INFINITY:
+            hard = max(soft, MACOS_OPEN_MAX)
         try:
             resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
         except (OSError, ValueError) as error:  # Python's ValueError is the kernel's EPERM

@@ -21,7 +21,8 @@ from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.proxy.upstream.keep_alive import KeepAlive
 
 RESENDABLE_METHODS = frozenset({b"GET", b"HEAD"})  # they have no body and no side effects
-UNEXPECTED_EVENTS = select.POLLIN | select.POLLRDHUP  # on an idle connection
+# On an idle connection. macOS has no POLLRDHUP, and reports the end of the stream as POLLIN.
+UNEXPECTED_EVENTS: int = select.POLLIN | getattr(select, "POLLRDHUP", 0)
 IDLE_NS = 250 * NS_PER_MS  # after this time, the connection can be evicted for another client
 
 

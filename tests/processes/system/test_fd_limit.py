@@ -83,3 +83,15 @@ def test_a_process_without_room_for_one_connection_does_not_start(room: int) -> 
     tight = Proxy(inbound=SETTINGS.inbound, warm_connections=SETTINGS.warm_connections + 3)
     with pytest.raises(StartError, match="are too few"):
         fit(tight)
+
+
+def test_the_limit_is_raised_where_no_limit_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A terminal of macOS starts with 256 descriptors and an unlimited hard limit."""
+
+    def set_limit(_, limits):
+        if not 0 < limits[0] <= 10_240:
+            raise ValueError("current limit exceeds maximum limit")
+
+    monkeypatch.setattr(resource, "getrlimit", lambda _: (256, resource.RLIM_INFINITY))
+    monkeypatch.setattr(resource, "setrlimit", set_limit)
+    assert fit(SETTINGS)[0] == SETTINGS
