@@ -5,7 +5,6 @@ import json
 import time
 import urllib.error
 from collections.abc import Iterator, Mapping, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -15,18 +14,18 @@ from sidecar.cli.http_client import check_url, open_url
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError, print_json, table
+from sidecar.core import expiry
 
 DEFAULT_URL = "http://127.0.0.1:17011"
 MAX_BYTES = 1024 * 1024
 TIMEOUT_S = 5
-_MS_PER_S = 1000
 _STOPS = {"all": "everything here", "matching": "matching requests", "nothing": "nothing here"}
 _VARIANTS = {"within": "the policy itself", "otherwise": "what it has for the other pods"}
 
 EXAMPLES = """\b
 Examples:
   epochgate status
-  epochgate status --url http://authority:17012 --watch
+  epochgate status --url http://127.0.0.1:17012 --watch
   epochgate status --fleet --config authority.yaml
 """
 
@@ -48,7 +47,8 @@ def status(url: str, output: str, config: Path | None, *, watch: bool, whole: bo
     """Show the state of a sidecar, an authority or the whole fleet.
 
     For a sidecar, the command shows the lease, the epoch, the peers and the workers. If the sidecar
-    denies requests, the command also shows the reason.
+    denies requests, the command also shows the reason. For sidecars and authorities, it lists when
+    the epoch, the trust document, keys and certificates expire.
     """
     if whole:
         # Imported here: asking a status port needs no peers.
@@ -70,12 +70,14 @@ def status(url: str, output: str, config: Path | None, *, watch: bool, whole: bo
 
 def _print_state(value: Mapping[str, Any]) -> None:
     try:
-        figures = {name: item for name, item in value.items() if name != "peers"}
+        figures = {name: item for name, item in value.items() if name not in ("peers", "expiries")}
         rows = list(_sidecar_rows(value) if "state" in value else _flat_rows(figures))
         peers = list(_peer_rows(value.get("peers") or {}))
         workers = [_worker_row(worker) for worker in value.get("workers") or ()]
         sinks = [_sink_row(name, sink) for name, sink in (value.get("sinks") or {}).items()]
-    except (KeyError, TypeError, AttributeError, ValueError):
+        expiries = [_expiry_row(entry) for entry in value.get("expiries") or ()]
+        warnings = list(_warnings(value))
+    except (KeyError, TypeError, AttributeError, ValueError, OverflowError):
         message = "status: this version can't show the answer as a table; use -o json"
         raise CliError(message, BAD_DATA) from None
     table(["what", "value"], rows)
@@ -91,6 +93,27 @@ def _print_state(value: Mapping[str, Any]) -> None:
     if sinks:
         console.print_text()
         table(["sink", "kind", "lag", "records", "failures", "dropped", "state"], sinks)
+    if expiries:
+        console.print_text()
+        table(["expires", "date", "when", "status"], expiries)
+    if warnings:
+        console.print_text("", *warnings)
+
+
+def _expiry_row(entry: Mapping[str, Any]) -> tuple[object, ...]:
+    when = expiry.format_left(entry["left_ms"])
+    return entry["name"], _format_time(entry["not_after"]), when, entry["status"]
+
+
+def _warnings(value: Mapping[str, Any]) -> Iterator[str]:
+    for problem in value.get("problems") or ():
+        yield f"warning: {problem}"
+    for entry in value.get("expiries") or ():
+        if entry["status"] != "ok":
+            verb = "expired" if entry["status"] == "expired" else "expires"
+            yield f"warning: {entry['name']} {verb} {expiry.format_left(entry['left_ms'])}"
+            yield f"  after it: {entry['effect']}"
+            yield f"  to do:    {entry['advice']}"
 
 
 def fetch_state(url: str) -> dict[str, Any]:
@@ -233,6 +256,4 @@ def _sink_row(name: str, sink: Mapping[str, Any]) -> tuple[object, ...]:
 
 
 def _format_time(wall_ms: int | None) -> str | None:
-    if not wall_ms:
-        return None
-    return datetime.fromtimestamp(wall_ms / _MS_PER_S, UTC).isoformat(timespec="seconds")
+    return expiry.format_date(wall_ms) if wall_ms else None

@@ -122,7 +122,7 @@ def of_domain(
     """
     document = Expiry(
         Kind.TRUST, f"trust document {trust.version}", trust.body.issued_at, trust.body.expires,
-        _ALL_DENIED, f"Run `epochgate trust set --expires 365d`, {_PUBLISH}.",
+        _ALL_DENIED, f"Run `epochgate trust renew`, {_PUBLISH}.",
     )  # fmt: skip
     in_use = {*beat_keys, *_needed_signers(trust, epoch)}
     keys = (entry for role in Role for entry in _of_role(trust, role, in_use))
@@ -146,7 +146,10 @@ def _of_role(trust: Trust, role: Role, in_use: Collection[str]) -> Iterator[Expi
         longer = sum(other is None or other > end for other in ends.values())
         has_successors = longer >= trust.role_keys(role).threshold
         if not has_successors:
-            advice = f"Add new keys with `epochgate trust rotate --role {role.value}`, {_PUBLISH}."
+            advice = (
+                "Extend the keys with `epochgate trust renew --keys 365d`, or add new ones with "
+                f"`epochgate trust rotate`; {_PUBLISH}."
+            )
         elif role is Role.EPOCH and key in in_use:
             advice = "Run `epochgate epoch renew` with epoch keys that last longer."
         else:

@@ -10,6 +10,7 @@ peers, witnesses and sinks get what is new. Then the process ends with status 0.
 import asyncio
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
@@ -32,9 +33,12 @@ from sidecar.processes.parts.network import open_peers
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.parts.sinks import Sinks, open_sinks
 from sidecar.processes.parts.state_changes import StateChangeWatcher
-from sidecar.processes.start import finish_start, load_verified_trust
+from sidecar.processes.start import begin_start, finish_start
 from sidecar.processes.system.signals import Shutdown
+from sidecar.processes.trust_file import TrustFileWatch
 from sidecar.telemetry import logs, status_port
+from sidecar.telemetry.certificates import tls_servers
+from sidecar.telemetry.expiry_watch import ExpiryWatch, InForce
 from sidecar.telemetry.logs import Log
 from sidecar.telemetry.metrics import Metrics
 from sidecar.telemetry.observer import Observer
@@ -149,46 +153,65 @@ async def run_control_plane(
     Raises:
         ConfigError, StartError, KeyFileError: the process cannot start; it accepted no requests.
     """
-    plane = _build(loaded, make_data_plane, log_fields, log_name)
-    parts, config = plane.parts, loaded.config
+    # Each part is closed even if a later one cannot start.
+    async with AsyncExitStack() as opened:
+        plane = _build(loaded, make_data_plane, log_fields, log_name, opened)
+        await _serve(plane, opened)
+    plane.parts.log.info(logs.STOPPED)
+
+
+async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
+    """Connect to the peers, open the ports, and run all parts."""
+    parts, config = plane.parts, plane.parts.config
     shutdown = finish_start(parts.log)
     peers = open_peers(config.sync.peers, config.sync.timeout_ms)
+    for peer in peers.values():
+        opened.callback(peer.close)
+    trust_file = TrustFileWatch(config.trust_file, parts.trust, parts.log)
     driver = follower.open_driver(
         config, parts.trust, peers, parts.gate, parts.log, plane.state_changes.on_notification,
-        identity=parts.identity, local_status=plane.local_status,
+        identity=parts.identity, local_status=plane.local_status, trust_file=trust_file,
     )  # fmt: skip
     remote_checkpoints = follower.open_remote_checkpoints(
         config, parts.trust, parts.identity, plane.log_folders, parts.gate, parts.log
     )
+    opened.push_async_callback(remote_checkpoints.close)
+
+    def in_force() -> InForce:
+        trust, epoch = (parts.trust, None) if driver is None else driver.documents
+        lease = parts.gate.snapshot.lease
+        return trust, epoch, () if lease is None else lease.issuers
+
+    expiries = ExpiryWatch(in_force, tls_servers(config), parts.log, clock.now)
+    parts.metrics.expiries = expiries.entries
+
+    def state() -> Mapping[str, object]:
+        return {**plane.state(), "expiries": expiries.state(), "problems": trust_file.problems}
+
     app = status_port.build(
-        not_ready=plane.not_ready_reason, state=plane.state, metrics=plane.render_metrics,
+        not_ready=plane.not_ready_reason, state=state, metrics=plane.render_metrics,
         draining=shutdown.requested.is_set,
     )  # fmt: skip
-    runner = await listen(app, config.status, parts.log)
-    try:
-        async with asyncio.TaskGroup() as tasks:
-            writing = tasks.create_task(parts.audit_log.run())
-            watching = tasks.create_task(plane.state_changes.watch(parts.gate))
-            measuring = tasks.create_task(plane.integrity.run(driver))
-            following = tasks.create_task(follower.follow(driver, remote_checkpoints))
-            shipping = tasks.create_task(plane.sinks.run())
-            await plane.data_plane.serve(shutdown)
-            for task in (watching, measuring, following):
-                task.cancel()
-            parts.audit_log.finish()
-            await writing
-            await shutdown.unless_hurried(
-                asyncio.gather(remote_checkpoints.finish(), plane.sinks.finish())
-            )
-            shipping.cancel()
-    finally:
-        await plane.sinks.close()
-        await runner.cleanup()
-        for peer in peers.values():
-            peer.close()
-        await remote_checkpoints.close()
-        parts.audit_log.journal.close()
-    parts.log.info(logs.STOPPED)
+    opened.push_async_callback((await listen(app, config.status, parts.log)).cleanup)
+    async with asyncio.TaskGroup() as tasks:
+        writing = tasks.create_task(parts.audit_log.run())
+        while_serving = [
+            tasks.create_task(plane.state_changes.watch(parts.gate)),
+            tasks.create_task(plane.integrity.run(driver)),
+            tasks.create_task(follower.follow(driver, remote_checkpoints)),
+            tasks.create_task(expiries.run()),
+            tasks.create_task(trust_file.run(lambda: in_force()[0])),
+        ]
+        shipping = tasks.create_task(plane.sinks.run())
+        await plane.data_plane.serve(shutdown)
+        for task in while_serving:
+            task.cancel()
+        parts.audit_log.finish()
+        await writing
+        await shutdown.unless_hurried(
+            asyncio.gather(remote_checkpoints.finish(), plane.sinks.finish())
+        )
+        shipping.cancel()
 
 
 def _build(
@@ -196,16 +219,19 @@ def _build(
     make_data_plane: Callable[[GateParts], DataPlane],
     log_fields: Mapping[str, object],
     log_name: str,
+    opened: AsyncExitStack,
 ) -> ControlPlane:
     """Create all parts in order. The gate is closed, and nothing listens yet."""
     config = loaded.config
-    trust = load_verified_trust(config)
+    start = begin_start(loaded)
+    trust = start.trust
     metrics = Metrics(clock.now, [peer.id for peer in config.sync.peers])
     log = logs.setup(config.log_level, sys.stdout, metrics.log_messages.add)
     log.info(
         logs.STARTED, version=__version__, role="sidecar", service=config.service, **log_fields
     )
     log.info(logs.GUARANTEE, **check.guarantee(config, trust))
+    start.log_warnings(log)
 
     observers: list[Callable[[Snapshot], None]] = []
     gate = Gate(lambda snapshot: _notify(observers, snapshot))
@@ -217,6 +243,7 @@ def _build(
         checkpoint.origin(trust.domain, name), gate, log,
         state_dir=config.state_dir, trust=trust.sha256,
     )  # fmt: skip
+    opened.callback(own_log.journal.close)
     metrics.audit = lambda: own_log.sequencer.gauges
     metrics.quorum_required.set(max(config.sync.quorum, trust.body.quorum.r))
     observer = Observer(metrics, log, clock.now)
@@ -227,6 +254,7 @@ def _build(
     observers += [data_plane.on_snapshot, state_changes.check_snapshot, own_log.lag.on_snapshot]
     folders = {own_log.origin: own_log.journal.folder, **data_plane.log_folders}
     sinks = open_sinks(config, trust.domain, keys.signer.public, folders, gate, log)
+    opened.push_async_callback(sinks.close)
     metrics.sinks = sinks.sinks
     return ControlPlane(parts, state_changes, integrity, data_plane, folders, sinks)
 

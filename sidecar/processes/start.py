@@ -4,35 +4,62 @@ Workers import this module too, so it must not import anything large.
 """
 
 import gc
+import os
+import platform
+from dataclasses import dataclass
 from pathlib import Path
+from typing import TYPE_CHECKING
 
-from sidecar import clock, saved_text
 from sidecar.config import check
-from sidecar.config.problem import ConfigError
+from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.sections import AuthorityConfig, SidecarConfig
-from sidecar.core.objects import trust as trust_file
 from sidecar.core.objects.trust import Trust
-from sidecar.core.reason import ProtocolError
 from sidecar.processes import state_folder
 from sidecar.processes.parts import credential_renewal
-from sidecar.processes.start_error import StartError
 from sidecar.processes.system import signals
 from sidecar.processes.system.signals import Shutdown
+from sidecar.processes.trust_file import load_trust
+from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
+if TYPE_CHECKING:
+    from sidecar.config.read import Loaded
 
-def load_trust(path: Path) -> Trust:
-    """Return the pinned trust document.
+
+@dataclass(frozen=True, slots=True)
+class Start:
+    """What a process has found out before it has a log.
+
+    Attributes:
+        trust: The pinned trust document.
+        created: The state folder, if it was missing.
+        ignored: Settings that have no effect although they resemble a key.
+    """
+
+    trust: Trust
+    created: Path | None
+    ignored: tuple[Problem, ...]
+
+    def log_warnings(self, log: Log) -> None:
+        """Log what may be a mistake, although the process can start."""
+        for problem in self.ignored:
+            log.warning(logs.SETTING_IGNORED, problem=str(problem))
+        if self.created is not None:
+            log.warning(
+                logs.STATE_CREATED, folder=str(self.created),
+                advice="If this is not the first start, check that the volume is mounted.",
+            )  # fmt: skip
+
+
+def begin_start(loaded: "Loaded[SidecarConfig] | Loaded[AuthorityConfig]") -> Start:
+    """Check the configuration against the trust document, and create a missing state folder.
 
     Raises:
-        StartError: the document cannot be read or is invalid.
+        ConfigError, StartError: the process cannot start.
     """
-    try:
-        return trust_file.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
-    except OSError as error:
-        raise StartError(f"trust document: {path}: {error.strerror}; set spec.trust.file") from None
-    except ProtocolError as error:
-        raise StartError(f"trust document: {path}: {error}; get a fresh copy") from None
+    folder = loaded.config.state_dir
+    created = None if os.path.lexists(folder) else folder
+    return Start(load_verified_trust(loaded.config), created, loaded.warnings)
 
 
 def load_verified_trust(config: SidecarConfig | AuthorityConfig) -> Trust:
@@ -46,6 +73,12 @@ def load_verified_trust(config: SidecarConfig | AuthorityConfig) -> Trust:
     problems = check.against_trust(config, trust, None)
     if problems:
         raise ConfigError(tuple(problems))
+    is_transparent = isinstance(config, SidecarConfig) and config.proxy.transparent
+    if is_transparent and platform.system() != "Linux":
+        raise StartError(
+            "spec.listen.transparent: works only on Linux; remove it, and give clients the address "
+            "of the sidecar"
+        )
     state_folder.prepare(config.state_dir)
     return trust
 

@@ -21,6 +21,8 @@ from sidecar.core.follower import events as ev
 from sidecar.core.follower.follower import Follower
 from sidecar.core.lease import clock_watch
 from sidecar.core.lease.quorum import PeerId
+from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.fault import PeerError, PeerProblem
 
 HINT_GAP_S = 0.02
@@ -95,6 +97,11 @@ class FollowerDriver:
         self._disk = ThreadPoolExecutor(1, "marks")
         self._saving: asyncio.Future[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
+
+    @property
+    def documents(self) -> tuple[Trust, Epoch | None]:
+        """The trust document in force, and the last epoch that peers agreed on."""
+        return self._follower.documents
 
     def publish_snapshot(self) -> None:
         """Publish the first snapshot, which has no lease: only halts, holds and exempt targets."""

@@ -11,7 +11,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from sidecar.telemetry import logs
+from sidecar.telemetry import expiry_metrics, logs
 from sidecar.telemetry.logs import Log
 from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
 
@@ -59,9 +59,11 @@ class AuthorityMetrics(Collector):
 
     Args:
         figures: The figures, read at each scrape.
+        expiries: Returns what expires, at each scrape.
     """
 
-    def __init__(self, figures: Figures) -> None:
+    def __init__(self, figures: Figures, expiries: expiry_metrics.Source = tuple) -> None:
+        self._expiries = expiries
         self._figures = figures
         self.registry = CollectorRegistry(auto_describe=False)
         self.registry.register(self)
@@ -76,6 +78,7 @@ class AuthorityMetrics(Collector):
         yield from self._beat_series()
         yield from self._fleet_series()
         yield from self._fault_series()
+        yield from expiry_metrics.series(self._expiries())
 
     def _beat_series(self) -> Iterator[Counter | Gauge]:
         now = self._figures

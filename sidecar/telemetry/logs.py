@@ -57,6 +57,10 @@ SIGNAL = "signal"
 CREDENTIALS_READ = "credentials_read"
 CREDENTIALS_KEPT = "credentials_kept"
 LIBRARY = "library"
+EXPIRY = "expiry"
+TRUST_FILE = "trust_file"
+STATE_CREATED = "state_created"
+SETTING_IGNORED = "setting_ignored"
 
 
 class Event(NamedTuple):
@@ -79,21 +83,37 @@ EVENTS: Mapping[str, Event] = {
     LISTENING: Event(_INFO, "The sidecar accepts requests."),
     GATE_STATE: Event(
         ("info", "warning"),
-        "The gate changed its state, or there is a new reason for the state. `causes` lists the "
-        "reason codes of problems with peers.",
+        "The gate changed its state, or there is a new reason or cause for the state. `causes` "
+        "lists the reason codes of problems with peers.",
     ),
     EPOCH: Event(_INFO, "The sidecar uses a new epoch."),
     TRUST: Event(_INFO, "The process uses a new version of the trust document."),
+    TRUST_FILE: Event(
+        ("info", "warning"),
+        "`trust.file` and the state of the sidecar contain different trust documents. This is "
+        "normal after a rotation. Otherwise, `problem` says what to do.",
+    ),
+    EXPIRY: Event(
+        ("warning", "error"),
+        "The epoch, the trust document, a key or a certificate expires soon, or has expired. "
+        "`advice` says what to do.",
+    ),
+    STATE_CREATED: Event(_WARNING, "`state.dir` did not exist, so the process has created it."),
+    SETTING_IGNORED: Event(
+        _WARNING, "An environment variable resembles a configuration key, but has no effect."
+    ),
     ORDER: Event(_WARNING, "A signed order to halt or to resume has arrived."),
     PEER: Event(("info", "warning"), "A Redis peer has failed, or works again."),
     CONFLICT: Event(_ERROR, "Two signed objects contradict each other. The gate closes."),
     AUTHORITY: Event(
-        _INFO,
+        ("info", "warning", "error"),
         "The state of an authority has changed. `fact` names a condition, such as `halted`. If "
         "`over` is false, this condition has begun. If `over` is true, it has ended.",
     ),
     MEASURED: Event(
-        _INFO, "The digest of the code, the configuration or a file is new or has changed."
+        ("info", "warning"),
+        "The digest of the code, the configuration or a file is new or has changed. `problems` "
+        "lists the files that cannot be read.",
     ),
     COMPLAINT: Event(
         _ERROR,

@@ -24,7 +24,7 @@ from sidecar.core.decision.validations import validate
 from sidecar.core.follower import runtime_integrity
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import Reason
-from sidecar.telemetry import aggregation
+from sidecar.telemetry import aggregation, expiry_metrics
 from sidecar.telemetry.audit_figures import AuditFigures, SinkFigures
 from sidecar.telemetry.series import INVALID_REQUESTS, NS_PER_S, Counter, Gauge, Histogram
 
@@ -70,6 +70,7 @@ class Metrics(Collector):
         snapshot: The latest snapshot of the gate.
         audit: Returns the figures of the audit log at each scrape; None until the log is open.
         sinks: The figures of the audit sinks, read at each scrape.
+        expiries: Returns what expires, at each scrape.
         others: Returns the figures of the sidecar's other processes, to be added at each scrape.
     """
 
@@ -79,6 +80,7 @@ class Metrics(Collector):
         self.audit: Callable[[], AuditFigures] | None = None
         self.sinks: Sequence[SinkFigures] = ()
         self.others: Callable[[], Sequence[aggregation.Figures]] = tuple
+        self.expiries: expiry_metrics.Source = tuple
         self.registry = CollectorRegistry(auto_describe=False)
         self._create_process_metrics()
         self._create_request_metrics()
@@ -341,13 +343,10 @@ class Metrics(Collector):
         for series in vars(self).values():
             if isinstance(series, Counter | Gauge | Histogram):
                 yield series
+        yield from expiry_metrics.series(self.expiries())
 
     def render(self, accept: str) -> tuple[bytes, str]:
-        """Return the metrics as text, and the content type.
-
-        Args:
-            accept: The Accept header of the scraper, which selects text format or OpenMetrics.
-        """
+        """Return the metrics in the format that an Accept header selects, and the content type."""
         encode, content_type = choose_encoder(accept)
         return encode(self.registry), content_type
 

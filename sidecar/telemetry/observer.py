@@ -44,13 +44,15 @@ class Observer:
     """
 
     __slots__ = (
-        "_clock", "_log", "_metrics", "_peers", "_problems", "_seen", "_served", "_snapshot",
+        "_causes", "_clock", "_log", "_metrics", "_peers", "_problems", "_seen", "_served",
+        "_snapshot",
     )  # fmt: skip
 
     def __init__(self, metrics: Metrics, log: Log, clock: Clock) -> None:
         self._metrics, self._log, self._clock = metrics, log, clock
         self._snapshot = CLOSED
         self._seen: tuple[State, Reason | None] = (State.STARTING, Reason.STARTING)
+        self._causes: set[Reason] = set()  # those that were logged since `_seen` changed
         self._served = False
         self._peers: dict[str, dict[str, object]] = {}
         self._problems: dict[str, PeerProblem] = {}  # by peer: the latest one
@@ -119,6 +121,11 @@ class Observer:
         state, reason = snapshot.state(now), closed_reason(snapshot, now)
         self._served = self._served or state is State.RUNNING
         if (state, reason) != self._seen:
+            self._causes = set(snapshot.faults)
+            self._report_state(state, reason, snapshot, now)
+        elif state is State.CONTAINED and not self._causes.issuperset(snapshot.faults):
+            # The gate often closes before a round has found the cause, such as an expired epoch.
+            self._causes.update(snapshot.faults)
             self._report_state(state, reason, snapshot, now)
         if snapshot.orders is not before.orders:
             self._report_orders(before, snapshot)

@@ -38,6 +38,7 @@ from sidecar.core.follower.state import FollowerState
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.lease.quorum import Agreement, NoQuorum, PeerId, Split, Vote
 from sidecar.core.objects.beat import Beat
+from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust, TrustRef
 from sidecar.core.peers.content_store import Missing
@@ -91,6 +92,11 @@ class Follower:
     def snapshot(self) -> Snapshot:
         """The snapshot published last, or the first one to publish."""
         return self._snapshot
+
+    @property
+    def documents(self) -> tuple[Trust, Epoch | None]:
+        """The trust document in force, and the last epoch that peers agreed on, even if expired."""
+        return self._trust, self._lease_evaluator.agreed_epoch
 
     def handle(self, event: ev.Event, now: Now) -> list[ev.Command]:
         """Handle one event and return the commands to run, in order; `now` is current."""
@@ -156,10 +162,8 @@ class Follower:
         elif key is None:
             commands += self._count_reply(event, now)
         else:
-            is_valid = all(
-                self._lease_evaluator.content_store.add(key, raw)
-                for raw in event.values.get(key, ())
-            )
+            store = self._lease_evaluator.content_store
+            is_valid = all(store.add(key, raw) for raw in event.values.get(key, ()))
             current_round.on_fetched(event.peer, key, is_valid=is_valid)
         commands += self._evaluate_votes(now)
         return commands if current_round.waiting else [*commands, *self._finish_round(now)]
@@ -220,9 +224,7 @@ class Follower:
             mark = self._state.epoch
             if not after.keys[Role.BEAT].keys() >= set(current.issuers):
                 self._revoke_lease(Reason.KEY_REVOKED)
-            elif (
-                mark is None or mark.sha256 != current.epoch_sha256
-            ):  # raised or lowered by the signed floor
+            elif mark is None or mark.sha256 != current.epoch_sha256:  # moved by the signed floor
                 self._revoke_lease(Reason.EPOCH_SUPERSEDED)
         self._next_round_due = True  # the peers may hold a newer document
         adopted = ev.TrustAdopted(after.version, after.sha256, before.sha256, after.raw)
@@ -234,10 +236,8 @@ class Follower:
         match result:
             case Split(one=one, other=other):
                 # Peers may still serve a cleared conflict; a newer epoch ends the lease anyway.
-                return [
-                    *self._latch(self._state.make_epoch_conflict(one, other)),
-                    *self._check_newer_epoch(now),
-                ]
+                conflict = self._state.make_epoch_conflict(one, other)
+                return [*self._latch(conflict), *self._check_newer_epoch(now)]
             case NoQuorum():
                 return self._check_newer_epoch(now)
             case Agreement():

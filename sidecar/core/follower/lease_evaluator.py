@@ -94,6 +94,7 @@ class LeaseEvaluator:
         quorum: Number of peers that must agree. An epoch may require more.
         content_store: Objects fetched under this trust document.
         newest_epoch: The newest epoch that a live beat names.
+        agreed_epoch: The last verified epoch that a quorum named, even if it gave no lease.
         candidates: The best lease from the beats of each issuer.
         clock_watch: Notices when a clock jumps.
         integrity: Compares what runs here with what an epoch requires.
@@ -116,6 +117,7 @@ class LeaseEvaluator:
         identity, every_ms = config.identity, report_interval_ms(config.poll_ms)
         self.reporter = None if identity is None else Reporter(identity, trust.domain, every_ms)
         self.newest_epoch = NewestEpoch()
+        self.agreed_epoch: Epoch | None = None
         self.poll_ms = config.poll_ms
         # The profile and policy of the latest lease.
         self._lease_rules: tuple[Profile, Policy] = (BASELINE, DENY_ALL)
@@ -237,6 +239,7 @@ class LeaseEvaluator:
         epoch = self.content_store.epoch(named, self._state.epoch, now.wall)
         if isinstance(epoch, Missing):
             return epoch
+        self.agreed_epoch = epoch
         self._check_epoch(agreement, epoch, now)
         profile = self.content_store.profile(epoch.predicate.profile)
         if isinstance(profile, Missing):

@@ -30,6 +30,10 @@ TYPE = "urn:epochgate:marks:v1"
 # sign any number of orders, and each stored state must be readable.
 MAX_BYTES = 256 * 1024 * 1024
 DIGEST_LINE = 65  # hex digest and a newline
+START_OVER = (
+    "to start over with the document in trust.file, restart the sidecar with a new state.dir and "
+    "audit.dir; otherwise put the fleet's current trust document into trust.file"
+)
 
 
 class ObjectMark(Strict, frozen=True):
@@ -97,7 +101,13 @@ def decode(raw: bytes, domain: str) -> Marks:
         marks = canonical.load(body, Marks, MAX_BYTES)
     except ProtocolError as error:
         raise ProtocolError(Reason.STATE_CORRUPT, error.detail) from None
-    if marks.type != TYPE or marks.domain != domain:
+    if marks.domain != domain:
+        detail = (
+            f"the stored state is for the domain {marks.domain} (trust version "
+            f"{marks.trust.version}), but trust.file is for the domain {domain}; {START_OVER}"
+        )
+        raise ProtocolError(Reason.STATE_CORRUPT, detail)
+    if marks.type != TYPE:
         raise ProtocolError(Reason.STATE_CORRUPT, f"{marks.type} for the domain {marks.domain}")
     if not all(latch.reason in BY_CODE for latch in marks.latches):
         raise ProtocolError(Reason.STATE_CORRUPT, "a stored conflict has an unknown reason code")
@@ -124,11 +134,17 @@ def trust_in_force(stored: Marks | None, pinned: Trust, now: WallMs) -> Trust:
     named = stored.trust
     if named.version == pinned.version:
         if named.sha256 != pinned.sha256:
-            detail = f"the stored state names another trust document with version {named.version}"
+            detail = (
+                f"the stored state names another trust document with version {named.version} "
+                f"({named.sha256[:16]}) than trust.file ({pinned.sha256[:16]}); {START_OVER}"
+            )
             raise ProtocolError(Reason.EQUIVOCATION, detail)
         return _with_former_keys(pinned, stored)
     if stored.trust_envelope is None:
-        detail = f"the stored state needs trust version {named.version}, found {pinned.version}"
+        detail = (
+            f"the stored state needs trust version {named.version}, found {pinned.version} in "
+            f"trust.file; {START_OVER}"
+        )
         raise ProtocolError(Reason.TRUST_WITHHELD, detail)
     opened = trust.parse(stored.trust_envelope.encode(), now)
     if (opened.version, opened.sha256, opened.domain) != (

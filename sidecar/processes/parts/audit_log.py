@@ -257,7 +257,7 @@ def _beat_time_ms(gate: Gate) -> int | None:
 def _log_disk_level(log: Log, settings: sections.Audit, level: Level, usage: DiskUsage) -> None:
     log_line = log.info if level is Level.ENOUGH else log.warning
     log_line(
-        logs.AUDIT_ROOM, level=level.value, folder=str(settings.dir), taken_bytes=usage.used_bytes,
+        logs.AUDIT_ROOM, room=level.value, folder=str(settings.dir), taken_bytes=usage.used_bytes,
         budget_bytes=settings.disk_budget_bytes, free_bytes=usage.free_bytes,
     )  # fmt: skip
 

@@ -27,6 +27,7 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.processes.parts.cosignatures import CosignatureCollector
 from sidecar.processes.parts.network import open_peers
 from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
+from sidecar.processes.trust_file import TrustFileWatch
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import FileSigner
 from sidecar.sync.follower_driver import FollowerDriver
@@ -77,6 +78,7 @@ def open_driver(
     *,
     identity: Identity,
     local_status: Callable[[], LocalStatus],
+    trust_file: TrustFileWatch,
 ) -> FollowerDriver | None:
     """Return the driver of the follower.
 
@@ -92,6 +94,7 @@ def open_driver(
         on_notification: Gets events for logs and records.
         identity: Identity of this sidecar in its reports.
         local_status: Returns the state of other parts for the reports.
+        trust_file: Is told how the stored state fits the pinned document.
     """
     store = MarksStore(config.state_dir)
     reason = Reason.STATE_CORRUPT
@@ -105,8 +108,11 @@ def open_driver(
         follower = Follower(trust_in_force, _follower_config(config, identity), marks)
     except (OSError, ProtocolError) as error:
         log.complain("marks", store.path, error)
+        why = error.detail if isinstance(error, ProtocolError) else error.strerror
+        trust_file.state_problem = f"{store.path.name} in state.dir cannot be used: {why}"
         gate.place_hold(Hold(reason, HoldKind.LATCHED))
         return None
+    trust_file.on_start(trust_in_force, marks)
     return FollowerDriver(
         follower, peers, store,
         clock=clock.now, publish=gate.publish, notify=on_notification, random_bytes=fresh_bytes,

@@ -74,7 +74,8 @@ class IntegrityReporter:
         digests = _digests(measurement)
         if digests != self._last_digests:
             self._last_digests = digests
-            self._log.info(logs.MEASURED, **digests, problems=dict(self._measurer.problems))
+            write = self._log.warning if self._measurer.problems else self._log.info
+            write(logs.MEASURED, **digests, problems=dict(self._measurer.problems))
             self._recorder.record_state_change("runtime", digests, clock.now())
 
 

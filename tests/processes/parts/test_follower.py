@@ -15,6 +15,7 @@ from sidecar.core.objects import trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
 from sidecar.processes.parts import follower
+from sidecar.processes.trust_file import TrustFileWatch
 from sidecar.sync.follower_driver import FollowerDriver
 from sidecar.sync.marks_file import MarksStore
 from sidecar.telemetry import logs
@@ -41,6 +42,7 @@ async def opened(config: SidecarConfig, gate: Gate) -> FollowerDriver | None:
     return follower.open_driver(
         config, TRUST, {}, gate, log, lambda _: None,
         identity=follower.identity(config, builders.instance_key()), local_status=LocalStatus,
+        trust_file=TrustFileWatch(config.trust_file, TRUST, log),
     )  # fmt: skip
 
 
