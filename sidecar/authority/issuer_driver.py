@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Protocol, assert_never
 
 from sidecar import signer
-from sidecar.authority.state_file import StateError, StateStore
+from sidecar.authority.state_file import StateStore
 from sidecar.clock import Clock
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.follower import events
@@ -39,12 +39,10 @@ from sidecar.core.issuer.events import (
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.issuer import Issuer
-from sidecar.core.issuer.state import State, trust_in_force
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import FleetSummary as Covered
 from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.peers.fault import PeerError
-from sidecar.core.reason import ProtocolError
 from sidecar.signer import Signer
 
 
@@ -154,7 +152,6 @@ class IssuerDriver:
     Raises:
         StateError: the stored state cannot be used, or contradicts the pinned trust document.
             Nothing was published.
-        ProtocolError: KEY_UNKNOWN if the trust document does not permit the key to sign beats.
     """
 
     def __init__(
@@ -170,7 +167,8 @@ class IssuerDriver:
         on_peer_status: Callable[[str, Mapping[str, object]], None] = lambda _peer, _known: None,
     ) -> None:
         self._peers = {PeerId(peer.id): peer for peer in peers}
-        self._key = key
+        self._keys = {key.key_id: key}
+        self._conditions = issuing.ConditionTracker()
         self._clock = clock
         self._on_event = on_event
         self._governance_log = governance_log
@@ -185,9 +183,10 @@ class IssuerDriver:
             config.beat.interval_ms,
         )
         try:
-            state = self._store.load(trust.domain, key.key_id)
+            state = self._store.load(trust.domain)
             tracker = None if governance_log is None else governance_log.tracker
-            self._issuer = Issuer(self._newest_trust(trust, state), issuer_config, state, tracker)
+            trust = self._store.trust_in_force(trust, state, key.key_id, clock().wall)
+            self._issuer = Issuer(trust, issuer_config, state, tracker)
         except BaseException:
             self._store.close()
             raise
@@ -217,16 +216,20 @@ class IssuerDriver:
         """The trust document in force."""
         return self._issuer.trust
 
-    def _newest_trust(self, pinned: Trust, state: State | None) -> Trust:
-        try:
-            return trust_in_force(pinned, state, self._clock().wall)
-        except ProtocolError as error:
-            raise StateError(
-                f"{self._store.path}: does not fit the trust document in spec.trust.file: "
-                f"{error.detail}; put back the document that this state was made under, or a newer "
-                "one. After a break-glass replacement of root give this replica a new beat key and "
-                "an empty state folder"
-            ) from None
+    @property
+    def key(self) -> Signer:
+        """The beat key in use."""
+        return self._keys[self._issuer.key_change.config.key_id]
+
+    def offer_key(self, key: Signer) -> None:
+        """Sign with this beat key as soon as sidecars accept it."""
+        self._keys = {self.key.key_id: self.key, key.key_id: key}
+        self._issuer.key_change.offer(key.public)
+
+    def set_condition(self, condition: issuing.Condition, detail: str) -> None:
+        """Report a condition that the issuer does not know of; an empty detail ends it."""
+        for command in self._conditions.set(condition, detail):
+            self._execute(command)
 
     async def run(self) -> None:
         """Sign and publish beats until cancelled."""
@@ -274,7 +277,7 @@ class IssuerDriver:
 
     def _sign(self, command: Sign) -> issuing.Event:
         try:
-            sealed = signer.sign(command.payload_type, command.payload, self._key)
+            sealed = signer.sign(command.payload_type, command.payload, self.key)
         except Exception as error:  # noqa: BLE001 (a remote key may raise any error)
             return issuing.SignFailed(f"{type(error).__name__}: {error}")
         return issuing.Signed(sealed)

@@ -85,14 +85,19 @@ class WitnessServer:
         on_damaged: Callable[[Path, Exception], None],
     ) -> None:
         self._store = WitnessStore(folder)
-        self._signer = key
-        self.key = WitnessKey(cosignature.witness_name(domain, key.key_id), key.public)
+        self._domain = domain
+        self.use_key(key)
         self._find_key = find_key
         self._clock = clock
         self._on_damaged = on_damaged
         self._logs: dict[str, WitnessedLog] = {}  # by the digest of the name
         self._damaged: set[str] = set()
         self._locks: dict[str, asyncio.Lock] = {}
+
+    def use_key(self, key: Signer) -> None:
+        """Cosign with this key from now on. The stored checkpoints stay binding."""
+        self._signer = key
+        self.key = WitnessKey(cosignature.witness_name(self._domain, key.key_id), key.public)
 
     def routes(self) -> list[web.RouteDef]:
         """Return the routes for the public port."""

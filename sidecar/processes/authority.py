@@ -1,29 +1,38 @@
-"""Runs one authority replica: the issuer with its beat key, and its ports."""
+"""Runs one authority replica: the issuer with its keys, and its ports."""
 
 import asyncio
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack, suppress
 from functools import partial
 from pathlib import Path
 
+from aiohttp import web
+
 from sidecar import __version__, clock, signer
-from sidecar.authority import fleet, governance_tiles, public_port
+from sidecar.authority import conditions, fleet, governance_tiles, key_files, public_port
 from sidecar.authority.issuer_driver import IssuerDriver
+from sidecar.authority.key_files import KeyFile
+from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.config import read
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.issuer.events import BeatEnded, Tell
-from sidecar.core.objects.trust import Trust
-from sidecar.core.reason import ProtocolError, Reason
-from sidecar.processes.parts import authority_witness
-from sidecar.processes.parts.governance_log import GovernanceLog, open_governance_log
+from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.reason import Reason
+from sidecar.processes.parts.authority_witness import open_witness
+from sidecar.processes.parts.governance_log import RotatingGovernanceLog
 from sidecar.processes.parts.network import open_peers
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.start import finish_start, load_verified_trust
 from sidecar.processes.start_error import StartError
-from sidecar.sync.redis_client import Peer
+from sidecar.processes.system.signals import Shutdown
+from sidecar.signer import FileSigner
 from sidecar.telemetry import authority_metrics, logs, status_port
 from sidecar.telemetry.logs import Log
+
+START_TIMEOUT_MS = 2_000  # for a peer, while no beat waits for it
 
 
 async def run_authority(path: Path) -> None:
@@ -40,13 +49,62 @@ async def run_authority(path: Path) -> None:
     trust = load_verified_trust(config)
     log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
     log.info(logs.STARTED, version=__version__, role="authority", domain=trust.domain)
-    peers = open_peers(config.peers, config.beat.publish_ms)
-    governance_log = open_governance_log(config, trust.domain, log)
-    driver = _open_driver(config, trust, tuple(peers.values()), governance_log, log)
+    paths = _key_paths(config)
+    keys = {role: signer.load_own(file) for role, file in paths.items()}
+    governance_log = None
+    if Role.LOG in keys:
+        governance_log = RotatingGovernanceLog(config.state_dir, keys[Role.LOG], trust.domain, log)
+    peers = tuple(open_peers(config.peers, config.beat.publish_ms).values())
+    driver = IssuerDriver(
+        config, trust, keys[Role.BEAT], peers, clock.now, partial(_log_event, log),
+        governance_log=governance_log, on_peer_status=authority_metrics.peer_lines(log),
+    )  # fmt: skip
+    if driver.trust.version > trust.version:
+        log.info(logs.TRUST, version=driver.trust.version, file_version=trust.version)
+    await _check_roles(config, keys, driver.trust)
+    files = [KeyFile(Role.BEAT, paths[Role.BEAT], keys[Role.BEAT], driver.offer_key)]
+    routes: list[web.RouteDef] = []
+    if Role.WITNESS in keys:
+        witness = open_witness(config, keys[Role.WITNESS], driver, log)
+        routes += witness.routes()
+        files += [KeyFile(Role.WITNESS, paths[Role.WITNESS], keys[Role.WITNESS], witness.use_key)]
     if governance_log is not None:
-        governance_log.write_start(driver.trust)
+        routes += governance_tiles.routes(governance_log.tiles)
+        files += [KeyFile(Role.LOG, paths[Role.LOG], keys[Role.LOG], governance_log.use_key)]
+    await _serve(config, driver, governance_log, files=files, routes=routes, log=log)
+    log.info(logs.STOPPED)
+
+
+async def _serve(
+    config: AuthorityConfig,
+    driver: IssuerDriver,
+    governance_log: RotatingGovernanceLog | None,
+    *,
+    files: Sequence[KeyFile],
+    routes: list[web.RouteDef],
+    log: Log,
+) -> None:
     shutdown = finish_start(log)
-    app = status_port.build(
+    async with AsyncExitStack() as ports, asyncio.TaskGroup() as tasks:
+        runner = await listen(_status_app(driver, shutdown), config.status, log)
+        ports.push_async_callback(runner.cleanup)
+        if config.public is not None:
+            runner = await listen(public_port.build(routes), config.public, log, "public")
+            ports.push_async_callback(runner.cleanup)
+        # After the ports, so that a start that fails leaves no record.
+        if governance_log is not None:
+            governance_log.start(tasks)
+        jobs = [tasks.create_task(job) for job in (driver.run(), key_files.watch(files, driver))]
+        await shutdown.requested.wait()
+        for job in jobs:
+            job.cancel()
+        await asyncio.wait(jobs)  # the driver may be changing to another log
+        if governance_log is not None:
+            governance_log.finish()
+
+
+def _status_app(driver: IssuerDriver, shutdown: Shutdown) -> web.Application:
+    return status_port.build(
         not_ready=lambda: None if driver.status.committed else Reason.NOT_SYNCED,
         state=lambda: authority_metrics.state(
             driver.status, fleet.rows(driver.fleet, driver.covered_instances, clock.now())
@@ -54,47 +112,58 @@ async def run_authority(path: Path) -> None:
         metrics=authority_metrics.AuthorityMetrics(driver.status).render,
         draining=shutdown.requested.is_set,
     )
-    routes = authority_witness.witness_routes(config, driver, log)
-    routes += [] if governance_log is None else governance_tiles.routes(governance_log.tiles)
-    runners = [await listen(app, config.status, log)]
+
+
+def _key_paths(config: AuthorityConfig) -> dict[Role, Path]:
+    paths = {
+        Role.BEAT: config.beat_key_file,
+        Role.LOG: config.log_key_file,
+        Role.WITNESS: config.witness_key_file,
+    }
+    return {role: path for role, path in paths.items() if path is not None}
+
+
+async def _check_roles(
+    config: AuthorityConfig, keys: Mapping[Role, FileSigner], trust: Trust
+) -> None:
+    """Check that each key has its role in this trust document, or in the newest on the peers.
+
+    The issuer adopts newer documents itself, one by one, before its first beat.
+
+    Raises:
+        StartError: a key has its role in neither.
+    """
+    unlisted = {role: key for role, key in keys.items() if key.key_id not in trust.keys[role]}
+    if not unlisted:
+        return
+    peers = tuple(open_peers(config.peers, START_TIMEOUT_MS).values())
     try:
-        if config.public is not None:
-            runners.append(await listen(public_port.build(routes), config.public, log, "public"))
-        async with asyncio.TaskGroup() as tasks:
-            driving = tasks.create_task(driver.run())
-            if governance_log is not None:
-                tasks.create_task(governance_log.run())
-            await shutdown.requested.wait()
-            driving.cancel()
-            if governance_log is not None:
-                governance_log.finish()
+        _, results = await peer_objects.read_orders(peers, trust, clock.now().wall)
+        answering = [peer for peer in peers if results[peer.id] == peer_objects.OK]
+        with suppress(CeremonyError):  # of two contradictory documents, neither counts
+            trust = await peer_objects.find_newest_trust(answering, trust, clock.now().wall)
     finally:
-        for runner in runners:
-            await runner.cleanup()
-        for peer in peers.values():
+        for peer in peers:
             peer.close()
-    log.info(logs.STOPPED)
-
-
-def _open_driver(
-    config: AuthorityConfig,
-    trust: Trust,
-    peers: Sequence[Peer],
-    governance_log: GovernanceLog | None,
-    log: Log,
-) -> IssuerDriver:
-    key, tell = signer.load_own(config.beat_key_file), partial(_log_event, log)
-    try:
-        return IssuerDriver(
-            config, trust, key, peers, clock.now, tell, governance_log=governance_log,
-            on_peer_status=authority_metrics.peer_lines(log),
-        )  # fmt: skip
-    except ProtocolError as error:
-        details = f"{error.reason.title}; name a key of role beat in spec.keys.beat"
-        raise StartError(f"beat key: {config.beat_key_file}: {details}") from None
+    for role, key in unlisted.items():
+        if key.key_id in trust.keys[role]:
+            continue
+        name = role.value
+        advice = f"publish a version that lists it (epochgate trust add-key --role {name}), or "
+        if key.key_id in trust.revoked:
+            advice = "it was revoked, so "
+        elif len(answering) < trust.body.quorum.r:
+            failed = ", ".join(f"{peer}: {why}" for peer, why in results.items())
+            advice = f"too few peers answered to find a newer one ({failed}); repair them, or "
+        raise StartError(
+            f"{name} key: {_key_paths(config)[role]}: key {key.key_id[:16]} lacks the role {name} "
+            f"in version {trust.version} of the trust document; {advice}name another key in "
+            f"spec.keys.{name}"
+        )
 
 
 def _log_event(log: Log, event: Tell | BeatEnded) -> None:
     """Log conditions; beats that ended are only counted."""
     if isinstance(event, Tell):
-        log.info(logs.AUTHORITY, fact=event.condition.value, detail=event.detail, over=event.over)
+        write = {"info": log.info, "warning": log.warning, "error": log.error}
+        write[conditions.level(event)](logs.AUTHORITY, **conditions.log_fields(event))

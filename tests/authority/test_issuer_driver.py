@@ -20,7 +20,6 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.core.reason import ProtocolError
 from sidecar.signer import FileSigner
 from sidecar.sync.redis_client import Peer
 from tests import builders, rotation
@@ -203,12 +202,11 @@ async def test_second_process_with_the_same_state_is_refused(
                 pass
 
 
-async def test_authority_with_a_key_without_the_role_does_not_start(
+async def test_authority_with_a_key_without_the_role_reports_it(
     valkeys: Three, trust: Trust, tmp_path: Path
 ) -> None:
-    with pytest.raises(ProtocolError, match="no role beat"):
-        async with running(trust, valkeys, tmp_path, builders.signer(Role.HALT)):
-            pass
+    async with running(trust, valkeys, tmp_path, builders.signer(Role.HALT)) as replica:
+        await replica.condition(Condition.KEY_RETIRED)
 
 
 async def test_halt_on_one_peer_is_in_the_next_beats_and_copied_to_the_others(

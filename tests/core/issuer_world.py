@@ -26,7 +26,7 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import LogHead, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.signer import sign
+from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.builders import NOW
 
@@ -117,6 +117,7 @@ class World:
     ) -> None:
         self.book = Book() if governed else None
         self.issuer = Issuer(TRUST, SETTING, state, self.book.opened() if self.book else None)
+        self.keys = {KEY.key_id: KEY}
         self.peers = {peer: Memory() for peer in PEERS}
         self.down: set[PeerId] = set()
         self.readonly: set[PeerId] = set()
@@ -152,6 +153,14 @@ class World:
         for peer in peers or PEERS:
             self.peers[peer].strings[redis_keys.trust_key(DOMAIN, made.version)] = made.raw
 
+    @property
+    def key(self) -> FileSigner:
+        return self.keys[self.issuer.key_change.config.key_id]
+
+    def offer(self, key: FileSigner) -> None:
+        self.keys[key.key_id] = key
+        self.issuer.key_change.offer(key.public)
+
     def restart(self) -> None:
         """Start a new process from the disk."""
         state = None if self.disk is None else issued.decode(self.disk, DOMAIN, KEY.key_id)
@@ -175,7 +184,7 @@ class World:
         assert len(signed) <= 1
         if not signed:
             return None
-        raw = sign(signed[0].payload_type, signed[0].payload, KEY)
+        raw = sign(signed[0].payload_type, signed[0].payload, self.key)
         return builders.open_beat(raw, self.issuer.trust)
 
     def must_beat(self) -> Beat:
@@ -204,7 +213,7 @@ class World:
                 self.disk = command.body
                 return Stored(command.generation)
             case Sign():
-                return events.Signed(sign(command.payload_type, command.payload, KEY))
+                return events.Signed(sign(command.payload_type, command.payload, self.key))
             case Record():
                 assert self.book is not None, "nothing is recorded without a log"
                 return self.book.record(command)

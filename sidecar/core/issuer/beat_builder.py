@@ -20,7 +20,7 @@ LAST_BEATS = 5  # stop this many beats before the key expires, because the clock
 
 @dataclass(frozen=True, slots=True)
 class IssuerConfig:
-    """Settings of the issuer that don't change while the process runs.
+    """Settings of the issuer. Only the key can change while the process runs.
 
     Attributes:
         key_id: ID of the beat key of this authority.

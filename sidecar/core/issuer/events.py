@@ -56,6 +56,9 @@ class Condition(Enum):
     OVERDUE = "overdue"  # a beat took longer than the interval
     TRUST_ADOPTED = "trust-adopted"  # a newer trust document is in force
     TRUST_CONFLICT = "trust-conflict"  # two documents follow the one in force; no beats
+    KEY_ADOPTED = "key-adopted"  # a new key from a key file is in use
+    KEY_PENDING = "key-pending"  # a new beat key can't be used yet
+    KEY_FILE_UNUSED = "key-file-unused"  # a key file can't be used; the previous key signs
     KEY_RETIRED = "key-retired"  # the trust document has removed the role beat from the key
     KEY_EXPIRED = "key-expired"  # the key has expired, or will within a few beats
     KEY_EXPIRING = "key-expiring"  # the key expires soon

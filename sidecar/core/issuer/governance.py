@@ -63,6 +63,11 @@ class GovernanceTracker:
         self._announced: LogHead | None = None
         self._wrong = ""
 
+    def continue_in(self, other: "GovernanceTracker") -> None:
+        """Track the log of another key from now on. That log gets all entries that it lacks."""
+        self._origin, self._key, self._recorded = other._origin, other._key, other._recorded  # noqa: SLF001
+        self._versions, self._announced = set(), None
+
     def observe_own_beat(self, head: LogHead) -> None:
         """Remember the checkpoint in a beat of this authority that a peer holds."""
         is_larger = self._announced is None or head.size > self._announced.size

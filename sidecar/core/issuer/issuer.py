@@ -48,6 +48,7 @@ from sidecar.core.issuer.epoch_search import EpochSearch
 from sidecar.core.issuer.events import Condition, ConditionTracker, WriteCommand
 from sidecar.core.issuer.fleet import KEEP_MIN_MS, KEEP_TTLS, Fleet, FleetTree, Member
 from sidecar.core.issuer.governance import GovernanceTracker
+from sidecar.core.issuer.next_key import KeyChange
 from sidecar.core.issuer.next_trust import TrustSearch
 from sidecar.core.issuer.peer_view import PeerView, PeerViewReader, repair_commands
 from sidecar.core.issuer.report_proofs import ReportProofs
@@ -55,9 +56,8 @@ from sidecar.core.issuer.state import IssuerState, State
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import beat
 from sidecar.core.objects.beat import Beat
-from sidecar.core.objects.trust import Role, Trust, TrustRef
+from sidecar.core.objects.trust import Trust, TrustRef
 from sidecar.core.peers import redis_keys
-from sidecar.core.reason import ProtocolError, Reason
 
 # Longest replies of one peer.
 READ_MAX_BYTES = 4 * 1024 * 1024  # all orders, or the objects that new epochs name
@@ -69,12 +69,13 @@ class Issuer:
 
     Args:
         trust: The trust document in force (see `trust_in_force`).
-        config: Settings that don't change while the process runs.
+        config: The settings. No beat is issued while the trust document does not list their key.
         state: The stored state, or None on the first start.
         tracker: Tracks the governance log; None if there is none.
 
-    Raises:
-        ProtocolError: KEY_UNKNOWN if the trust document does not give the key the role beat.
+    Attributes:
+        fleet: The sidecars that report.
+        key_change: Takes a new beat key.
     """
 
     def __init__(
@@ -84,10 +85,7 @@ class Issuer:
         state: State | None,
         tracker: GovernanceTracker | None = None,
     ) -> None:
-        if config.key_id not in trust.keys[Role.BEAT]:
-            raise ProtocolError(
-                Reason.KEY_UNKNOWN, f"key {config.key_id[:16]} has no role beat in the trust file"
-            )
+        self.key_change = KeyChange(trust.domain, config)
         self._config = config
         self._state = IssuerState(trust, config.key_id, state)
         self._trust_search = TrustSearch(trust, self._state)
@@ -96,7 +94,7 @@ class Issuer:
         keep_ms = max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms)
         self._tracker = tracker
         self._conflict: events.Conflict | None = None
-        self._fleet = Fleet(trust.domain, keep_ms)
+        self.fleet = Fleet(trust.domain, keep_ms)
         self._tree: FleetTree | None = None
         self._proofs = ReportProofs(trust.domain, config.key_id)
         self._reports = redis_keys.reports_key(trust.domain)
@@ -114,11 +112,6 @@ class Issuer:
     def trust(self) -> Trust:
         """The trust document in force."""
         return self._trust_search.trust
-
-    @property
-    def fleet(self) -> Fleet:
-        """The sidecars that report."""
-        return self._fleet
 
     @property
     def covered(self) -> Sequence[Member]:
@@ -158,7 +151,7 @@ class Issuer:
         self._read_reports(now)
 
     def _read_reports(self, now: Now) -> None:
-        keys, stale = (self._reports,), self._proofs.cleanup_commands(self._fleet.take_unlisted())
+        keys, stale = (self._reports,), self._proofs.cleanup_commands(self.fleet.take_unlisted())
         # Peers that didn't reply last time are left out; the next step waits for them anyway.
         peers = tuple(self._views) or self._config.peers
         self._progress.enter(Phase.READING_REPORTS, peers)
@@ -173,15 +166,15 @@ class Issuer:
         detail = ", ".join(f"{peer}: {kind}" for peer, kind in failures)
         self._set_condition(Condition.REPORTS_UNREAD, detail)
         replies = self._progress.replies.values()
-        self._fleet.update([values.get(self._reports, ()) for values in replies], now)
-        self._set_condition(Condition.LOG_SHRUNK, self._fleet.shrunk_logs)
+        self.fleet.update([values.get(self._reports, ()) for values in replies], now)
+        self._set_condition(Condition.LOG_SHRUNK, self.fleet.shrunk_logs)
         self._read_peers(now)
 
     def _read_peers(self, now: Now) -> None:
         self._issued_at = now.wall
         any_empty = any(view.head is None for view in self._views.values())
         documents = self._trust_search.keys_to_read(now.wall, check=any_empty)
-        strings = (*self._reader.strings, *documents)
+        strings = (*self._reader.strings, *documents, *self.key_change.keys_to_read())
         self._read(Phase.READING_PEERS, self._config.peers, strings, *self._reader.hashes)
         self._advance(now)
 
@@ -207,6 +200,7 @@ class Issuer:
         if self._trust_search.successor is not None:
             self._store_state(now)
             return
+        self._change_key(now)
         self._views = {
             peer: self._reader.read(values, now.wall)
             for peer, values in self._progress.replies.items()
@@ -222,6 +216,15 @@ class Issuer:
             self._set_condition(Condition.HALTS_CHANGED, f"{self._state.halts.seq} orders")
         self._epoch_search.begin(frozenset(view.head_sha256 for view in self._views.values()))
         self._fetch_epochs(now)
+
+    def _change_key(self, now: Now) -> None:
+        if self.key_change.take(self.trust, self._progress.replies.values(), now.wall):
+            self._config = config = self.key_change.config
+            self._state.change_issuer(config.key_id)
+            self._reader = PeerViewReader(self.trust, config.key_id, config.public)
+            self._proofs = ReportProofs(self.trust.domain, config.key_id)
+            self._set_condition(Condition.KEY_ADOPTED, f"beat key {config.key_id[:16]}")
+        self._set_condition(Condition.KEY_PENDING, self.key_change.pending)
 
     def _observe_own_beat(self, own: Beat) -> None:
         conflict = self._state.find_beat_conflict(own)
@@ -319,7 +322,7 @@ class Issuer:
         current, trust, issued_at = self._state.epoch, self.trust, self._issued_at
         assert current is not None, "checked by _is_beat_refused"
         trust_ref = TrustRef(version=trust.version, sha256=trust.sha256)
-        self._tree = self._fleet.build_tree(current, trust_ref, self._state.halts)
+        self._tree = self.fleet.build_tree(current, trust_ref, self._state.halts)
         self._beat = build_beat(
             trust, self._config, self._state, current, self._tree.summary, issued_at, head=head
         )

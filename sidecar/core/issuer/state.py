@@ -13,6 +13,8 @@ Rules:
   higher mark falls back to the floor, because a stolen key may have signed it.
 * An order whose key was revoked is named until a clear settles it, but not longer: a new sidecar
   can't read the order and would wait for it without end.
+* A new beat key takes over the state and continues the numbers, so that going back to the old key
+  repeats no number. Only numbers that a stolen key has driven up start again.
 * Damaged state is an error. It is never treated as missing.
 """
 
@@ -20,6 +22,7 @@ import msgspec
 
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Name, Sha256, Strict
+from sidecar.core.follower.state import JUMP_MAX
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import Conflict
 from sidecar.core.objects import beat, epoch, halt, trust
@@ -36,6 +39,7 @@ MAX_BYTES = 256 * 1024 * 1024
 RESERVED_AHEAD = 256  # numbers reserved by one write: about two minutes of beats
 NUMBER_MAX = canonical.INTEGER_LIMIT - 1
 SEQ_MAX = NUMBER_MAX - RESERVED_AHEAD  # above it the key has to be replaced
+INHERITED_MAX = JUMP_MAX // 2  # sidecars refuse a much higher number as the first of a key
 DIGEST_LINE = 65  # hex digest and a newline
 DOCUMENTS_MAX = 64  # stored trust documents, for sidecars that missed a version
 
@@ -58,14 +62,18 @@ class State(Strict, frozen=True):
     trusts: tuple[str, ...] = ()
 
 
+class OtherDomainError(ProtocolError):
+    """The stored state is intact, but belongs to another domain."""
+
+
 def encode(state: State) -> bytes:
     """Return the bytes to store: a line with their digest, and canonical JSON."""
     body = canonical.dump(state)
     return canonical.digest(body).encode() + b"\n" + body
 
 
-def decode(raw: bytes, domain: str, issuer: str) -> State:
-    """Read the stored state.
+def decode(raw: bytes, domain: str, issuer: str | None) -> State:
+    """Read the stored state of a beat key, or of any key if `issuer` is None.
 
     Raises:
         ProtocolError: STATE_CORRUPT: it is damaged, or belongs to another key or domain.
@@ -77,7 +85,10 @@ def decode(raw: bytes, domain: str, issuer: str) -> State:
         state = canonical.load(body, State, MAX_BYTES)
     except ProtocolError as error:
         raise ProtocolError(Reason.STATE_CORRUPT, error.detail) from None
-    if (state.type, state.domain, state.issuer) != (TYPE, domain, issuer):
+    if state.domain != domain:
+        detail = f"it belongs to the domain {state.domain}, not {domain}"
+        raise OtherDomainError(Reason.STATE_CORRUPT, detail)
+    if state.type != TYPE or issuer not in {None, state.issuer}:
         raise ProtocolError(
             Reason.STATE_CORRUPT, f"state of key {state.issuer[:16]} for {state.domain}"
         )
@@ -99,6 +110,12 @@ def trust_in_force(pinned: Trust, state: State | None, now: WallMs) -> Trust:
         raise ProtocolError(
             Reason.EQUIVOCATION, f"version {pinned.version} of trust is another than was used here"
         )
+    # The stored documents may begin after the pinned version. Dates never decrease in a chain.
+    if any(
+        n > pinned.version and one.body.issued_at < pinned.body.issued_at for n, one in kept.items()
+    ):
+        detail = f"version {newest.version} does not descend from this version {pinned.version}"
+        raise ProtocolError(Reason.EQUIVOCATION, detail)
     if (newest.version, newest.sha256) != (state.trust.version, state.trust.sha256):
         detail = f"trust version {state.trust.version} that was used here is not there"
         raise ProtocolError(Reason.EQUIVOCATION, detail)
@@ -152,6 +169,15 @@ class IssuerState:
             under.version - len(kept) + 1 + at: raw.encode() for at, raw in enumerate(kept)
         } or {under.version: under.raw}
         self._apply_trust(under, fallen=False)
+        if stored is not None and stored.issuer != issuer:
+            self.change_issuer(issuer)
+
+    def change_issuer(self, issuer: str) -> None:
+        """Continue with another beat key. The state has to be stored before the key signs."""
+        if self.used > INHERITED_MAX:
+            self.used = self._reserved = self._pending = 0
+        self._issuer, self._last, self.dirty = issuer, None, True
+        self.used = max(self.used, self._under.body.floors.beat.get(issuer, 0))
 
     def add_trust(self, before: Trust, after: Trust) -> None:
         """Add the next trust document, which has to be stored before it is used."""

@@ -2,6 +2,7 @@
 
     <state.dir>/governance/         a journal like that of a sidecar, with its signed checkpoint
     <state.dir>/governance/tiles/   the same log as static files, updated a moment later
+    <state.dir>/governance-KEYID/   the log of a key that was replaced
 
 * If the log cannot be continued, the process ends before it publishes anything. A new log under the
   same key would be a second history.
@@ -14,11 +15,12 @@
 """
 
 import asyncio
+import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from sidecar import __version__, clock, signer
-from sidecar.audit.format import segments
+from sidecar import __version__, atomic_file, clock
+from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import prover
 from sidecar.audit.read.prover import NotYetError
 from sidecar.audit.write.journal import Journal
@@ -33,7 +35,7 @@ from sidecar.core.issuer.governance import KINDS, GovernanceTracker
 from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import StateChangeRecord
-from sidecar.core.objects.trust import LogHead, Role, Trust
+from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.randomness import fresh_bytes
@@ -93,21 +95,8 @@ class GovernanceLog:
         """Return the folder of the published files."""
         return self._folder / TILES
 
-    def write_start(self, trust: Trust) -> None:
-        """Write the first record of this process.
-
-        Args:
-            trust: The current trust document.
-
-        Raises:
-            StartError: the trust document does not give the key the role log.
-        """
-        if self._key.key_id not in trust.keys[Role.LOG]:
-            raise StartError(
-                f"governance log: key {self._key.key_id[:16]} of spec.keys.log lacks the role log "
-                f"in version {trust.version} of the trust document; add it with epochgate trust "
-                "add-key --role log, or remove spec.keys.log"
-            )
+    def write_start(self, _trust: object = None) -> None:
+        """Write the first record of this process."""
         self._recorder.record_state_change("start", {"version": __version__}, clock.now())
 
     async def record(self, entries: Sequence[Entry]) -> LogHead:
@@ -150,6 +139,10 @@ class GovernanceLog:
         """Write the last record, and let `run` return."""
         self._recorder.record_state_change("stop", {}, clock.now())
         self._sequencer.stop()
+
+    def close(self) -> None:
+        """Close the files, after `run` has returned."""
+        self._journal.close()
 
     @property
     def _is_all_signed(self) -> bool:
@@ -240,16 +233,95 @@ def _entry_names(folder: Path, count: int) -> Iterator[str]:
             yield governance.entry_name(parsed.type, parsed.detail)
 
 
-def open_governance_log(
-    config: sections.AuthorityConfig, domain: str, log: Log
-) -> GovernanceLog | None:
-    """Return the governance log if it is configured, else None.
+class RotatingGovernanceLog:
+    """The governance log of the current log key. Each key has a log of its own.
 
-    Raises:
-        StartError, KeyFileError: the log cannot be continued.
+    Args:
+        state_dir: The state folder of the authority.
+        key: The log key.
+        domain: Trust domain of the fleet.
+        log: Gets errors.
+
+    Attributes:
+        tracker: The entries of the current log.
+        tiles: Folder of the published files.
     """
-    if config.log_key_file is None:
-        return None
-    return GovernanceLog(
-        config.state_dir / FOLDER, signer.load_own(config.log_key_file), domain, log
-    )
+
+    _current: GovernanceLog
+    _tasks: asyncio.TaskGroup
+    _running: asyncio.Task[None]
+
+    def __init__(self, state_dir: Path, key: FileSigner, domain: str, log: Log) -> None:
+        self._folder, self._domain, self._log = state_dir / FOLDER, domain, log
+        self._key = self._next_key = key
+        self._is_open = False
+        self.tracker = GovernanceTracker(governance.origin(domain, key.key_id), key.key_id, ())
+        self.tiles = self._folder / TILES
+
+    def start(self, tasks: asyncio.TaskGroup) -> None:
+        """Open the log, and write it in a task until `finish` is called.
+
+        Raises:
+            StartError: the log cannot be continued.
+        """
+        self._tasks = tasks
+        self._open(self._key)
+
+    def use_key(self, key: FileSigner) -> None:
+        """Change to the log of another key with the next beat."""
+        self._next_key = key
+
+    async def record(self, entries: Sequence[Entry]) -> LogHead:
+        """Write entries as `GovernanceLog.record` does.
+
+        The key changes afterwards, because the entries were chosen for the present log.
+        """
+        head = await self._current.record(entries)
+        if self._next_key.key_id != self._key.key_id:
+            self.finish()
+            await asyncio.shield(self._running)
+            self._current.close()
+            self._open_next()
+        return head
+
+    def finish(self) -> None:
+        """Write the last record, and let the task end."""
+        if self._is_open:
+            self._is_open = False
+            self._current.finish()
+
+    def _open_next(self) -> None:
+        for key in (self._next_key, self._key):  # with the old key, the beats can go on
+            try:
+                self._open(key)
+            except StartError as error:
+                self._log.complain("governance log", self._folder, error)
+            else:
+                return
+
+    def _open(self, key: FileSigner) -> None:
+        try:
+            _select_folder(self._folder, key.key_id[:16])
+        except OSError as error:
+            raise StartError(f"governance log: {self._folder}: {system_message(error)}") from None
+        self._current = GovernanceLog(self._folder, key, self._domain, self._log)
+        self._current.write_start()
+        self.tracker.continue_in(self._current.tracker)
+        self._key, self._next_key, self._is_open = key, key, True
+        self._running = self._tasks.create_task(self._current.run())
+
+
+def _select_folder(folder: Path, key: str) -> None:
+    """Move the log of another key aside, and bring back the log of this key if there is one."""
+    checkpoint = folder / checkpoints.CHECKPOINT
+    text = checkpoint.read_text(errors="replace") if checkpoint.is_file() else ""
+    # A checkpoint names its key twice, so damage to one name does not look like another key.
+    owners = re.findall(r"/governance/([0-9a-f]{16})\s", text)
+    if owners and key not in owners:
+        folder.rename(folder.with_name(f"{FOLDER}-{owners[0]}"))
+    earlier = folder.with_name(f"{FOLDER}-{key}")
+    if earlier.exists() and key not in owners:
+        if folder.exists():  # the log of another key that never got a checkpoint
+            folder.rename(folder.with_name(f"{FOLDER}-unsigned-{clock.now().wall}"))
+        earlier.rename(folder)
+    atomic_file.sync_folder(folder.parent)

@@ -98,7 +98,7 @@ class HostileFleet:
             log = logs.setup("error", io.StringIO(), lambda _: None)
             signer = builders.signer(Role.LOG)
             governance_log = GovernanceLog(self.folder / "governance", signer, "test", log)
-            governance_log.write_start(self.fleet.trust)
+            governance_log.write_start()
             entry = {"number": 1, "sha256": "0" * 64, "by": ["k" * 64], "reason": TEXT}
             governance_log._append(Entry("epoch", entry))
             governance_log.finish()

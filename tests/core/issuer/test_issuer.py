@@ -27,7 +27,7 @@ from sidecar.core.objects import beat, epoch, halt
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.reason import ProtocolError
 from sidecar.signer import sign
 from tests import builders
 from tests.builders import NOW
@@ -169,12 +169,13 @@ def test_a_beat_that_is_due_during_another_follows_it_at_once() -> None:
     assert ended == 2
 
 
-def test_a_key_without_the_role_beat_is_an_error_at_the_start() -> None:
+def test_a_key_without_the_role_beat_signs_nothing() -> None:
     other = builders.signer(Role.HALT)
     config = IssuerConfig(other.key_id, other.public, PEERS, 4000, 500)
-    with pytest.raises(ProtocolError) as caught:
-        Issuer(TRUST, config, None)
-    assert caught.value.reason is Reason.KEY_UNKNOWN
+    world = World()
+    world.issuer = Issuer(TRUST, config, None)
+    assert world.beat() is None
+    assert Condition.KEY_RETIRED in world.told()
 
 
 # --- the stream

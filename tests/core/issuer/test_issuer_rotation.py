@@ -10,7 +10,6 @@ from sidecar.core.issuer.issuer import Issuer
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
-from sidecar.core.reason import ProtocolError
 from sidecar.signer import sign
 from tests import builders, rotation
 from tests.builders import NOW
@@ -240,7 +239,9 @@ def test_an_interrupted_rotation_continues_with_the_next_beat(cut: type) -> None
     assert seen == {2}
 
 
-def test_a_trust_document_without_the_key_is_an_error_at_the_start() -> None:
+def test_a_key_that_only_the_next_trust_document_lists_signs_the_first_beat() -> None:
     rotated = rotation.make_successor(TRUST, {Role.BEAT: rotation.other_keys(Role.BEAT, 2)})
-    with pytest.raises(ProtocolError, match="no role beat"):
-        Issuer(rotated, SETTING, None)
+    world = World()
+    world.issuer = Issuer(rotated, SETTING, None)
+    world.put_trust(rotation.make_successor(rotated, {Role.BEAT: [KEY]}))
+    assert world.must_beat().body.trust.version == 3

@@ -45,20 +45,10 @@ def driver(tmp_path: Path) -> Iterator[IssuerDriver]:
     made._store.close()
 
 
-def routes(driver: IssuerDriver, folder: Path, key: Role | None) -> list[str]:
-    file = None
-    if key is not None:
-        file = folder / "witness.key"
-        builders.signer(key).save(file)
+def routes(driver: IssuerDriver, folder: Path, key: Role) -> list[str]:
     log = logs.setup("info", io.StringIO(), lambda _: None)
-    made = authority_witness.witness_routes(config(folder, witness_key_file=file), driver, log)
-    return sorted(route.path for route in made)
-
-
-def test_an_authority_without_a_witness_key_has_no_witness_routes(
-    driver: IssuerDriver, tmp_path: Path
-) -> None:
-    assert routes(driver, tmp_path, None) == []
+    made = authority_witness.open_witness(config(folder), builders.signer(key), driver, log)
+    return sorted(route.path for route in made.routes())
 
 
 def test_an_authority_with_a_witness_key_serves_the_witness_routes(
@@ -66,13 +56,6 @@ def test_an_authority_with_a_witness_key_serves_the_witness_routes(
 ) -> None:
     found = routes(driver, tmp_path, Role.WITNESS)
     assert found == ["/add-checkpoint", "/{log:[0-9a-f]{64}}/checkpoint"]
-
-
-def test_the_error_for_a_key_without_the_role_says_what_to_do(
-    driver: IssuerDriver, tmp_path: Path
-) -> None:
-    with pytest.raises(StartError, match="lacks the role witness"):
-        routes(driver, tmp_path, Role.BEAT)
 
 
 def test_a_folder_that_cannot_be_used_is_refused(driver: IssuerDriver, tmp_path: Path) -> None:

@@ -24,7 +24,7 @@ from sidecar.core.issuer import governance as governed
 from sidecar.core.issuer.events import Entry
 from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
-from sidecar.core.objects import beat, trust
+from sidecar.core.objects import beat
 from sidecar.core.objects.trust import LogHead, Role
 from sidecar.core.peers import redis_keys
 from sidecar.processes.parts.governance_log import FOLDER, TILES, GovernanceLog
@@ -49,14 +49,14 @@ def opened(folder: Path) -> GovernanceLog:
 
 
 @contextlib.asynccontextmanager
-async def running(folder: Path, under: trust.Trust = TRUST) -> AsyncIterator[GovernanceLog]:
+async def running(folder: Path) -> AsyncIterator[GovernanceLog]:
     governance_log = opened(folder)
-    governance_log.write_start(under)
+    governance_log.write_start()
     async with asyncio.TaskGroup() as tasks:
         tasks.create_task(governance_log.run())
         yield governance_log
         governance_log.finish()
-    governance_log._journal.close()
+    governance_log.close()
 
 
 async def recorded(governance_log: GovernanceLog, *entries: Entry) -> LogHead:
@@ -97,7 +97,7 @@ async def test_recording_waits_a_second_for_the_disk_and_writes_no_entry_twice(
     tmp_path: Path,
 ) -> None:
     governance_log = opened(tmp_path)
-    governance_log.write_start(TRUST)
+    governance_log.write_start()
     with pytest.raises(RecordError, match="nothing was written to the disk within 1 s"):
         await governance_log.record([entry(1)])
     async with asyncio.TaskGroup() as tasks:
@@ -148,14 +148,6 @@ async def test_a_changed_log_is_not_continued(tmp_path: Path) -> None:
     with pytest.raises(StartError, match="each key can sign only one history"):
         opened(tmp_path)
     assert path.read_bytes() == before
-
-
-async def test_a_log_key_without_the_role_prevents_the_start(tmp_path: Path) -> None:
-    governance_log = opened(tmp_path)
-    roles = {**builders.ROLES, Role.LOG: (0, 1)}
-    with pytest.raises(StartError, match="lacks the role log"):
-        governance_log.write_start(builders.make_trust(roles=roles))
-    assert (tmp_path / segments.name(0)).read_bytes() == b""
 
 
 async def test_two_authorities_cannot_write_the_same_log(tmp_path: Path) -> None:
@@ -325,7 +317,8 @@ def test_a_key_without_the_role_ends_the_process_in_one_line(
     with authority_of(tmp_path / "authority", hand) as authority:
         status, output = authority.refused()
     assert status == 69
-    assert output.startswith("error: governance log: key ")
+    assert output.startswith("error: log key: ")
+    assert not (authority.folder / FOLDER).exists()
 
 
 def beat_on(hand: Hand) -> beat.BeatBody:
