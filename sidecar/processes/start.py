@@ -16,6 +16,7 @@ from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
 from sidecar.processes import state_folder
 from sidecar.processes.parts import credential_renewal
+from sidecar.processes.start_error import StartError
 from sidecar.processes.system import signals
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.trust_file import load_trust
