@@ -159,6 +159,15 @@ class Access:
     secret: str | None
     tls: ssl.SSLContext | None
 
+    def trimmed(self) -> "Access | None":
+        """Return the credentials to try if a server refuses these, or None if there are none.
+
+        Spaces around a password are usually an accident, but only the server knows. So the password
+        is sent as it is written first, and then without them.
+        """
+        secret = (self.secret or "").strip()
+        return Access(secret, self.tls) if secret and secret != self.secret else None
+
 
 class Server(Protocol):
     """A server that needs credentials: a peer, or the receiver of a sink."""

@@ -23,15 +23,19 @@ _ZEROS: dict[tuple[bool, ...], str] = {
 }
 
 
+def encoding_of(raw: bytes) -> str:
+    """Return the name of a file's encoding, given at least its first four bytes."""
+    unmarked = _ZEROS.get(tuple(byte == 0 for byte in raw[:4]), "utf-8")
+    return next((name for mark, name in _MARKS if raw.startswith(mark)), unmarked)
+
+
 def decode(raw: bytes) -> str:
     """Return the text of a file, without a byte order mark and with LF as the line end.
 
     Raises:
         UnicodeDecodeError: The file is not UTF-8, UTF-16 or UTF-32. This is a ValueError.
     """
-    unmarked = _ZEROS.get(tuple(byte == 0 for byte in raw[:4]), "utf-8")
-    encoding = next((name for mark, name in _MARKS if raw.startswith(mark)), unmarked)
-    return raw.decode(encoding).lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+    return raw.decode(encoding_of(raw)).lstrip("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
 
 
 def filled_lines(raw: bytes) -> list[bytes]:

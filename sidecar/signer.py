@@ -1,6 +1,6 @@
 """Load private keys and sign with them. No other module handles private keys.
 
-A key file is canonical JSON with the key's ID, its public key and its 32-byte seed, mode 0600. The
+A key file is JSON with the key's ID, its public key and its 32-byte seed, mode 0600. The
 file is refused if others may read it, if the seed does not belong to the public key, or if it has
 any other content. The seed is never printed or logged, and is not part of any error or repr.
 
@@ -23,10 +23,12 @@ from typing import Protocol
 from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
+from sidecar import atomic_file, file_kind, saved_text
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Sha256, Strict
 from sidecar.core.envelope import KeyId, PublicKey
-from sidecar.core.reason import ProtocolError
+from sidecar.core.reason import ProtocolError, Reason
+from sidecar.file_kind import FileKind
 
 TYPE = "urn:epochgate:key:v1"
 MAX_BYTES = 4096
@@ -97,7 +99,7 @@ class FileSigner:
         with os.fdopen(descriptor, "wb") as file:
             file.write(canonical.dump(body) + b"\n")
             file.flush()
-            os.fsync(file.fileno())
+            atomic_file.sync(file.fileno())
 
     def __repr__(self) -> str:
         return f"<FileSigner {self.key_id[:16]}>"
@@ -180,9 +182,9 @@ def load_public(source: str) -> PublicKey:
     Raises:
         KeyFileError: the key cannot be used.
     """
-    if re.fullmatch(r"[0-9a-f]{64}", source) is None:
+    if re.fullmatch(r"[0-9a-fA-F]{64}", source.strip()) is None:
         return load_any(source).public
-    public = PublicKey(bytes.fromhex(source))
+    public = PublicKey(bytes.fromhex(source.strip()))
     if not crypto_core_ed25519_is_valid_point(public):
         raise KeyFileError(f"public key {source[:16]}...: is no point of Ed25519; copy it again")
     return public
@@ -207,6 +209,11 @@ def load_own(path: Path) -> FileSigner:
         KeyFileError: as for `load`; also if the file belongs to another user or group.
     """
     return _load(path, _OTHERS if restrict_access(path) else _GROUP | _OTHERS)
+
+
+def check_own(path: Path) -> None:
+    """Raise KeyFileError if a process could not use this key file. The mode is not changed."""
+    _load(path, _OTHERS)
 
 
 def restrict_access(path: Path) -> bool:
@@ -242,13 +249,22 @@ def _load(path: Path, forbidden: int) -> FileSigner:
         raise KeyFileRefusedError(f"{path}: cannot be read: {error.strerror}") from None
     except OSError as error:
         raise KeyFileError(f"{path}: cannot be read: {error.strerror}") from None
+    # Before the mode is checked, because `chmod` would not help with a file of another kind.
+    if other := file_kind.mismatch(path, FileKind.KEY):
+        raise KeyFileError(f"{path}: {other}")
     if mode & forbidden:
-        raise KeyFileRefusedError(f"{path}: others may read this key; run: chmod 600 {path}")
+        raise KeyFileRefusedError(
+            f"{path}: others may read this key; run: chmod 600 {shlex.quote(str(path))}"
+        )
     try:
-        body = canonical.load(raw.removesuffix(b"\n"), _KeyFile, MAX_BYTES)
+        body = canonical.load(saved_text.compact_json(raw), _KeyFile, MAX_BYTES)
     except ProtocolError as error:
         # The error's detail could contain the seed, so only its kind is shown.
-        raise KeyFileError(f"{path}: is not an Epochgate key file ({error.reason.slug})") from None
+        why = "not valid JSON" if error.reason is Reason.NONCANONICAL else "other content"
+        raise KeyFileError(
+            f"{path}: is not an Epochgate key file ({why}); copy the file again, or create a key "
+            "with: epochgate trust new-key FILE"
+        ) from None
     key = FileSigner(bytes.fromhex(body.seed))
     if body.type != TYPE or (key.key_id, key.public.hex()) != (body.keyid, body.public):
         raise KeyFileError(f"{path}: seed, public key and key id do not belong together")

@@ -158,7 +158,7 @@ def test_other_fields_are_refused_without_quoting_the_seed(
     assert SEED.hex()[:16] not in str(error.value)
 
 
-@pytest.mark.parametrize("raw", [b"", b"{}", b"\xff", b"x" * 10_000])
+@pytest.mark.parametrize("raw", [b"{}", b"\xff", b"x" * 10_000])
 def test_other_bytes_are_refused(raw: bytes, tmp_path: Path) -> None:
     path = tmp_path / "x.key"
     path.write_bytes(raw)

@@ -19,12 +19,15 @@ import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
+from sidecar import file_kind, saved_text
+from sidecar.config.as_written import pem
+
 SECRET_MAX = 4096  # characters
 FILE_MAX_BYTES = 4 * 1024 * 1024  # the certificates of a whole system take a quarter of a MiB
 
-_UTF8_MARK = b"\xef\xbb\xbf"  # some editors on Windows write it at the start of a file
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----")
 _KEY = re.compile(rb"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----")
+_DER = (b"\x30\x81", b"\x30\x82")  # an ASN.1 sequence of 128 bytes or more
 _VERIFY = ssl.VERIFY_X509_TRUSTED_FIRST | ssl.VERIFY_X509_PARTIAL_CHAIN
 
 
@@ -46,16 +49,21 @@ class SecretFile:
         return (self.path,)
 
     def load(self) -> str:
-        """Return the secret without a line end and without a byte order mark.
+        """Return the secret without line ends, blank lines and a byte order mark.
+
+        Spaces around a password are kept, because they may belong to it; see `Access.trimmed`.
 
         Raises:
             ValueError: The file cannot be read or contains something else.
         """
-        raw = _read(self.key, self.path).removeprefix(_UTF8_MARK)
+        raw = _read(self.key, self.path)
         try:
-            text = raw.decode().removesuffix("\n").removesuffix("\r")
+            lines = saved_text.decode(raw).split("\n")
         except UnicodeDecodeError:
             raise ValueError(f"{self.key} {self.path}: is not UTF-8 text") from None
+        text = "\n".join(line for line in lines if line.strip()) or lines[0]
+        if self.key == "tokenFile" or not text.isprintable():
+            text = text.strip()
         wrong = _wrong_secret(text)
         if wrong:
             what = "the password" if self.key == "passwordFile" else "the token"
@@ -68,7 +76,7 @@ class SecretFile:
 def _wrong_secret(text: str) -> str | None:
     if not text:
         return "is empty"
-    if "\n" in text or "\r" in text:
+    if "\n" in text:
         return "has several lines"
     if len(text) > SECRET_MAX:
         return f"has more than {SECRET_MAX} characters"
@@ -130,10 +138,12 @@ class TlsFiles:
 
 
 def _trust(context: ssl.SSLContext, ca: Path) -> None:
-    _check_pem("caFile", ca, _read("caFile", ca), _CERTIFICATE, "certificate")
+    raw = _read("caFile", ca)
+    _check_pem("caFile", ca, raw, _CERTIFICATE, "certificate")
     try:
         # OpenSSL releases the GIL only if it reads the file itself.
-        context.load_verify_locations(cafile=ca)
+        with pem.for_openssl(ca, raw) as file:
+            context.load_verify_locations(cafile=file)
     except OSError as error:  # ssl.SSLError is one
         raise ValueError(f"caFile {ca}: contains a damaged certificate{_reason(error)}") from None
 
@@ -144,12 +154,13 @@ def _show(context: ssl.SSLContext, cert: Path, key: Path | None) -> None:
     name, path = ("certFile", cert) if key is None else ("keyFile", key)
     private = chain if key is None else _read(name, path)
     _check_pem(name, path, private, _KEY, "private key")
-    if b"ENCRYPTED" in private:
+    if b"ENCRYPTED" in pem.tidy(private):
         how = "openssl pkey -in KEY -out PLAIN"
         raise ValueError(f"{name} {path}: is encrypted; remove the pass phrase: {how}")
     try:
         # Without a password argument, OpenSSL could ask for one on the terminal.
-        context.load_cert_chain(cert, key, password="")
+        with pem.for_openssl(cert, chain) as chain_file, pem.for_openssl(path, private) as key_file:
+            context.load_cert_chain(chain_file, key_file, password="")
     except OSError as error:
         if getattr(error, "reason", None) == "KEY_VALUES_MISMATCH":
             wrong = f"does not belong to the certificate in {cert}"
@@ -170,10 +181,16 @@ def _read(key: str, path: Path) -> bytes:
 
 
 def _check_pem(key: str, path: Path, raw: bytes, wanted: re.Pattern[bytes], what: str) -> None:
+    raw = pem.tidy(raw)
     if not raw.strip():
         raise ValueError(f"{key} {path}: is empty")
     if not wanted.search(raw):
-        raise ValueError(f"{key} {path}: contains no {what} in PEM format (-----BEGIN ...)")
+        missing = f"contains no {what} in PEM format (-----BEGIN ...)"
+        if found := file_kind.recognize(path):
+            missing += f"; it is {found.title}"
+        elif raw.startswith(_DER):
+            missing += "; it seems to be DER or PKCS #12, which openssl can convert to PEM"
+        raise ValueError(f"{key} {path}: {missing}")
     if raw.count(b"-----BEGIN ") != raw.count(b"-----END ") or raw.count(b"-----") % 4:
         raise ValueError(f"{key} {path}: is incomplete: a line with -----END is missing")
 

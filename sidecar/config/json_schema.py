@@ -6,20 +6,23 @@ when the configuration is read.
 
 from typing import Any
 
+from sidecar.config.as_written import spellings
 from sidecar.config.field import AUTO, WORDS, Field, Unit
 from sidecar.config.keys import API_VERSION, KINDS, PORTS_MAX, TABLES
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _NAME = "^[a-z0-9][a-z0-9._-]{0,62}$"
 _PLAIN = (Unit.COUNT, Unit.WORKERS)  # numbers without unit, which are integers in YAML
+_QUANTITIES = {
+    Unit.DURATION: spellings.DURATION,
+    Unit.SIZE: spellings.SIZE,
+    Unit.PPM: spellings.RATE,
+}
 _PATTERNS = {
-    Unit.DURATION: "^(0|[1-9][0-9]*(ms|s|m|h)|0(ms|s|m|h))$",
-    Unit.SIZE: "^(0|[1-9][0-9]*(B|KiB|MiB|GiB|TiB)|0(B|KiB|MiB|GiB|TiB))$",
-    Unit.PPM: "^(0|[1-9][0-9]*ppm|0ppm)$",
     Unit.NAME: _NAME,
     Unit.ADDRESS: "^.+:[0-9]{1,5}$",
     Unit.LISTEN: "^(unix:.+|.+:[0-9]{1,5})$",
-    Unit.PORTS: "^[0-9]{1,5}(-[0-9]{1,5})?$",
+    Unit.PORTS: "^ *[0-9]{1,5} *(- *[0-9]{1,5} *)?$",
     Unit.URL: "^rediss?://",
     Unit.HTTP: "^https?://",
 }
@@ -74,12 +77,11 @@ def _value(field: Field) -> dict[str, Any]:
     elif field.unit in _PLAIN:
         value = _count(field)
     elif field.unit is Unit.FLAG:
-        value = {"type": "boolean"}
+        value = spellings.flag_schema()
     elif field.unit in WORDS:
-        value = {"enum": list(WORDS[field.unit])}
-    elif field.unit in (Unit.DURATION, Unit.SIZE, Unit.PPM):
-        # YAML reads 0 without a unit as an integer.
-        value = {"anyOf": [{"type": "string", "pattern": _PATTERNS[field.unit]}, {"const": 0}]}
+        value = spellings.word_schema(WORDS[field.unit])
+    elif field.unit in _QUANTITIES:
+        value = _QUANTITIES[field.unit].schema(zero=True)
     else:
         value = {"type": "string", "minLength": 1}
         if field.unit in _PATTERNS:
@@ -107,8 +109,9 @@ def _list(field: Field) -> dict[str, Any]:
 
 
 def _count(field: Field) -> dict[str, Any]:
-    number = {"type": "integer", "minimum": field.low, "maximum": field.high}
-    return {"anyOf": [number, {"const": AUTO}]} if field.unit is Unit.WORKERS else number
+    number = spellings.count_schema(field.low, field.high)
+    auto = spellings.word_schema([AUTO])
+    return {"anyOf": [number, auto]} if field.unit is Unit.WORKERS else number
 
 
 def _about(field: Field) -> str:

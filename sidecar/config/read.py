@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
+from sidecar import file_kind
 from sidecar.config import sections, value, yaml_document
 from sidecar.config.check import within_file
 from sidecar.config.field import Field, Unit
@@ -108,7 +109,7 @@ def read_any(
     path: Path, environment: Mapping[str, str], *, files: bool = True, trust: Path | None = None
 ) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:
     """Read the kind of configuration that the file names; `trust` stands in for `trust.file`."""
-    root = yaml_document.parse(_text(path), str(path))
+    root = _parse(path, *KINDS)
     kind = root.items.get("kind") if isinstance(root, Table) else None
     if isinstance(kind, Scalar) and kind.text == AUTHORITY:
         return _ConfigReader(path, AUTHORITY, environment, trust, files=files).result(_authority)
@@ -130,7 +131,7 @@ class _ConfigReader:
         self.values: dict[str, Any] = {}
         self.name = _DEFAULT
         self.fields = {field.path: field for field in KINDS[kind]}
-        root = yaml_document.parse(_text(path), str(path))
+        root = _parse(path, kind)
         nodes = self._read_file(root, kind)
         nodes |= variables.read(environment, KINDS[kind], self.problems)
         self.warnings = variables.find_misspelt(environment, KINDS[kind])
@@ -141,9 +142,9 @@ class _ConfigReader:
         signed = self._read_trust(left_out, trust or self.values.get("trust.file"))
         where = {setting.path: setting.origin for setting in self.origins}
         # If the signed quorum does not fit, `against_trust` reports the wrong number of peers.
-        # Without `files`, no content of the trust file may make the configuration invalid.
-        times = {key: number for key, number in signed.items() if files and key != "sync.quorum"}
-        self.problems += within_file(self.values | times, where)
+        # Without `files`, no content of `trust.file` may make the configuration invalid.
+        times = {key: number for key, number in signed.items() if key != "sync.quorum"}
+        self.problems += within_file(self.values | (times if files or trust else {}), where)
         if self.problems:
             raise ConfigError([*self.problems, *self.warnings])
         self.values |= signed or {key.path: trust_defaults.UNKNOWN[key.path] for key in left_out}
@@ -287,9 +288,9 @@ class _ConfigReader:
             inner = f"{path}.{key.path}"
             if item is not None:
                 values[key.path] = self._read_scalar(key, item, inner)
-                shown = item.text if isinstance(item, Scalar) else ""
-                if values[key.path] is not None:
-                    self.origins.append(Setting(inner, shown or "", item.origin))
+                if isinstance(item, Scalar) and values[key.path] is not None:
+                    shown = value.show_entry(key, item.text or "", values[key.path])
+                    self.origins.append(Setting(inner, shown, item.origin))
             elif key.required:
                 self.problems.append(Problem(inner, f"is required: {key.about}", node.origin))
         if len(self.problems) > before:
@@ -310,12 +311,15 @@ class _ConfigReader:
             self._add_origin(self.fields["audit.dir"], "spec.audit.dir", state / "audit", _DEFAULT)
 
 
-def _text(path: Path) -> str:
+def _parse(path: Path, *kinds: str) -> Node:
+    if other := file_kind.mismatch(path, *(file_kind.BY_NAME[kind] for kind in kinds)):
+        raise ConfigError([Problem("", other, str(path))])
     try:
-        return path.read_text("utf-8")
+        raw = path.read_bytes()
     except (OSError, ValueError) as error:
-        why = error.strerror if isinstance(error, OSError) else "it is not UTF-8 text"
+        why = error.strerror if isinstance(error, OSError) else error
         raise ConfigError([Problem("", f"cannot be read: {why}", str(path))]) from None
+    return yaml_document.parse(yaml_document.decode(raw, str(path)), str(path))
 
 
 def _section(values: Mapping[str, Any], kind: str, prefix: str) -> dict[str, Any]:

@@ -10,11 +10,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
+from sidecar.config.as_written import spellings
 from sidecar.config.sections import Address, PortRange, UnixAddress
 
 _DURATION = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000}
 _SIZE = {"B": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3, "TiB": 1024**4}
-_NUMBER = re.compile(r"(0|[1-9][0-9]{0,14})([A-Za-z]*)", re.ASCII)
+_COUNT = re.compile(r"0|[1-9](_?[0-9]){0,14}")  # YAML 1.1 reads 010 as 8
 _HOST = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,252}[A-Za-z0-9])?", re.ASCII)
 _IPV6 = re.compile(r"[0-9A-Fa-f:.]{2,45}", re.ASCII)
 _PORT = re.compile(r"[0-9]{1,5}", re.ASCII)
@@ -27,26 +28,25 @@ _RANGE_MAX = 32_767  # Linux uses higher ports for outgoing connections
 
 
 def duration(text: str) -> int:
-    """Convert `250ms`, `4s`, `2m`, `1h` or `0` to milliseconds."""
-    return _with_unit(text, _DURATION, "a duration like 250ms, 4s or 2m")
+    """Convert `250ms`, `0.5 s`, `1m30s`, `7d` or `0` to milliseconds."""
+    return spellings.DURATION.read(text)
 
 
 def size(text: str) -> int:
     """Convert `512B`, `64KiB`, `1MiB` or `0` to bytes."""
-    return _with_unit(text, _SIZE, "a size like 512B, 64KiB or 1MiB")
+    return spellings.SIZE.read(text)
 
 
 def ppm(text: str) -> int:
     """Convert `2000ppm` or `0` to parts per million."""
-    return _with_unit(text, {"ppm": 1}, "a rate like 2000ppm")
+    return spellings.RATE.read(text)
 
 
 def count(text: str) -> int:
     """Convert a whole number without a unit."""
-    match = _NUMBER.fullmatch(text)
-    if match is None or match[2]:
+    if not _COUNT.fullmatch(text.strip()):
         raise ValueError("must be a whole number without a unit")
-    return int(match[1])
+    return int(text.strip())
 
 
 def address(text: str) -> Address:
@@ -76,15 +76,16 @@ def listening(text: str, folder: Path) -> Address | UnixAddress:
 
 
 def flag(text: str) -> bool:
-    """Convert `true` or `false`."""
-    if text not in ("true", "false"):
+    """Convert `true` or `false`, or another spelling such as `No`."""
+    word = spellings.word(text, spellings.FLAGS)
+    if word is None:
         raise ValueError("must be true or false")
-    return text == "true"
+    return spellings.FLAGS[word]
 
 
 def port_range(text: str) -> PortRange:
     """Parse `8000` or `8000-8010`."""
-    first, dash, last = text.partition("-")
+    first, dash, last = (part.strip() for part in text.partition("-"))
     if not _PORT.fullmatch(first) or (dash and not _PORT.fullmatch(last)):
         raise ValueError("must be a port like 8000 or a range like 8000-8010")
     ports = (int(first), int(last or first))
@@ -177,18 +178,6 @@ def show_duration(value_ms: int) -> str:
 def show_size(value_bytes: int) -> str:
     """Return bytes in the largest unit that is exact."""
     return _in_unit(value_bytes, _SIZE)
-
-
-def _with_unit(text: str, units: dict[str, int], wanted: str) -> int:
-    match = _NUMBER.fullmatch(text)
-    if match is None:
-        raise ValueError(f"must be {wanted}")
-    number, unit = int(match[1]), match[2]
-    if unit in units:
-        return number * units[unit]
-    if number == 0 and not unit:
-        return 0
-    raise ValueError(f"must be {wanted}: " + ("unknown unit" if unit else "the unit is missing"))
 
 
 def _in_unit(value: int, units: dict[str, int]) -> str:

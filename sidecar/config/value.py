@@ -10,10 +10,12 @@ from pathlib import Path
 from typing import Any
 
 from sidecar.config import units
+from sidecar.config.as_written import spellings
 from sidecar.config.field import AUTO, WORDS, Field, Unit
 from sidecar.config.sections import SINK_TIMEOUT_MS, PeerAddress, Sink
 
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
+_PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")
 # The keys that each kind of sink has in addition to `_EVERY_SINK`.
 _SINK_KEYS = {
     "redis": ("url", "username", "passwordFile", "caFile", "certFile", "keyFile", "maxLen"),
@@ -52,8 +54,11 @@ def read(field: Field, text: str, folder: Path) -> object:
         raise ValueError("must be printable text")
     if field.unit in _READERS:
         return _READERS[field.unit](text)
-    if field.unit in WORDS and text not in WORDS[field.unit]:
-        raise ValueError(f"must be one of {', '.join(WORDS[field.unit])}")
+    if field.unit in WORDS:
+        word = spellings.word(text, WORDS[field.unit])
+        if word is None:
+            raise ValueError(f"must be one of {', '.join(WORDS[field.unit])}")
+        return word
     match field.unit:
         case Unit.NAME if not _NAME.fullmatch(text):
             raise ValueError(
@@ -67,8 +72,15 @@ def read(field: Field, text: str, folder: Path) -> object:
             return text
 
 
+def show_entry(field: Field, text: str, read: object) -> str:
+    """Return a value in a list entry as `config show` prints it and the digest covers it."""
+    # `60s` must not become `1m`, because epochs contain digests that were calculated with `60s`.
+    respelt = field.unit in (*_NUMBERS, *WORDS, Unit.FLAG) and not _PLAIN_DURATION.fullmatch(text)
+    return field.show(read) if respelt else text
+
+
 def _number(field: Field, text: str) -> int:
-    if field.unit is Unit.WORKERS and text == AUTO:
+    if field.unit is Unit.WORKERS and spellings.word(text, [AUTO]):
         return 0
     number = _NUMBERS[field.unit](text)
     if not field.low <= number <= field.high:

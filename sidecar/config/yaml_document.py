@@ -11,6 +11,8 @@ from dataclasses import dataclass
 import yaml
 from yaml.nodes import MappingNode, ScalarNode, SequenceNode
 
+from sidecar import saved_text
+from sidecar.config.as_written.white_space import TabTolerantLoader
 from sidecar.config.problem import ConfigError, Problem
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
@@ -52,6 +54,20 @@ class Table:
 Node = Scalar | Items | Table
 
 
+def decode(raw: bytes, source: str) -> str:
+    """Return the text of a file, in whichever form of Unicode it was saved.
+
+    Raises:
+        ConfigError: The file has another encoding. The error contains the line.
+    """
+    try:
+        return saved_text.decode(raw)
+    except UnicodeDecodeError as error:
+        line = raw.count(b"\n", 0, error.start) + 1
+        problem = f"is not UTF-8 text (line {line}); save the file as UTF-8"
+        raise ConfigError([Problem("", problem, source)]) from None
+
+
 def parse(
     text: str, source: str, found: list[Problem] | None = None, max_bytes: int = MAX_BYTES
 ) -> Node:
@@ -70,10 +86,11 @@ def parse(
     if len(text) > max_bytes:
         raise ConfigError([Problem("", f"is longer than {max_bytes} bytes", source)])
     # The parser in C takes a tenth of the time, but the one in Python has better error messages.
-    loader = _FAST_LOADER if len(text) > MAX_BYTES else yaml.SafeLoader
+    loader = _FAST_LOADER if len(text) > MAX_BYTES else TabTolerantLoader
     try:
         _refuse_references(text, source, loader)
-        node = yaml.compose(text, Loader=loader)
+        # A `---` at the end of a file begins an empty document.
+        nodes = [node for node in yaml.compose_all(text, Loader=loader) if node.tag != _NULL]
     except yaml.MarkedYAMLError as error:
         what = " ".join(f"{error.context or ''} {error.problem or ''}".split())
         if error.context_mark is not None and error.problem_mark is not None:
@@ -84,10 +101,13 @@ def parse(
     except (yaml.YAMLError, ValueError, OverflowError, IndexError, RecursionError) as error:
         what = " ".join(str(error).split())[:200]
         raise ConfigError([Problem("", f"is not YAML: {what}", source)]) from None
-    if node is None:
+    if not nodes:
         raise ConfigError([Problem("", "is empty", source)])
+    if len(nodes) > 1:
+        problem = "must be a single document, but another begins here; put it in a file of its own"
+        raise ConfigError([Problem("", problem, f"{source}:{nodes[1].start_mark.line + 1}:1")])
     problems: list[Problem] = []
-    tree = _convert(node, source, "", problems)
+    tree = _convert(nodes[0], source, "", problems)
     if found is not None:
         found += problems
     elif problems:

@@ -13,6 +13,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from sidecar.config.credential_files import SECRET_MAX, SecretFile, TlsFiles
+from tests.saved_forms import each_text_form
 from tests.tls import Authority
 
 
@@ -36,6 +37,13 @@ def test_line_ends_and_byte_order_marks_are_not_part_of_a_password(file, raw):
     assert SecretFile("passwordFile", file).load() == "hunter2"
 
 
+@each_text_form
+@pytest.mark.parametrize(("key", "end"), [("passwordFile", "\t\n"), ("tokenFile", " \n")])
+def test_a_secret_is_read_as_editors_save_it(file, save, key, end):
+    file.write_bytes(save(f"hunter2{end}"))
+    assert SecretFile(key, file).load() == "hunter2"
+
+
 def test_spaces_belong_to_the_password(file):
     file.write_bytes(b" two words \n")
     assert SecretFile("passwordFile", file).load() == " two words "
@@ -46,9 +54,8 @@ def test_spaces_belong_to_the_password(file):
     [
         (b"", "is empty"),
         (b"\n", "is empty"),
-        (b"hunter2\n\n", "several lines"),
         (b"user\nhunter2", "several lines"),
-        ("hunter2\n".encode("utf-16"), "is not UTF-8 text"),
+        (b"hunter2\xe9", "is not UTF-8 text"),
         (b"hunter2\0", "cannot be printed"),
         (b"x" * (SECRET_MAX + 1), "more than 4096 characters"),
     ],

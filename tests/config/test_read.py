@@ -168,7 +168,7 @@ def test_a_file_of_another_shape_is_refused(text: str, tmp_path: Path) -> None:
 def test_a_missing_or_unreadable_file_is_a_config_error(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="No such file"):
         read_sidecar(tmp_path / "none.yaml", NOTHING)
-    (tmp_path / "bad.yaml").write_bytes(b"\xff\xfe")
+    (tmp_path / "bad.yaml").write_bytes(b"# caf\xe9")
     with pytest.raises(ConfigError, match="UTF-8"):
         read_any(tmp_path / "bad.yaml", NOTHING)
 

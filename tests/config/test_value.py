@@ -20,9 +20,9 @@ def test_a_relative_path_is_relative_to_the_folder() -> None:
     ("unit", "text"),
     [
         (Unit.NAME, "Chat"), (Unit.NAME, ""), (Unit.NAME, "a" * 64), (Unit.NAME, "a b"),
-        (Unit.LEVEL, "loud"), (Unit.LEVEL, "INFO"), (Unit.FILE, "a\x00b"), (Unit.TEXT, "a\nb"),
+        (Unit.LEVEL, "loud"), (Unit.FILE, "a\x00b"), (Unit.TEXT, "a\nb"),
         (Unit.COUNT, "11"), (Unit.COUNT, "0"), (Unit.COUNT, "auto"),
-        (Unit.WORKERS, "11"), (Unit.WORKERS, "0"), (Unit.WORKERS, "Auto"),
+        (Unit.WORKERS, "11"), (Unit.WORKERS, "0"), (Unit.WORKERS, "all"),
     ],
 )  # fmt: skip
 def test_a_value_out_of_bounds_is_refused(unit: Unit, text: str) -> None:

@@ -29,7 +29,7 @@ def test_values_stay_text_and_have_a_line_and_column() -> None:
         ("? [a]\n: 1\n", "a key must be a plain word"),
         ("a: [1", "f:1:"),
         ("a: 'x", "is not YAML"),
-        ("a: 1\n---\nb: 2\n", "is not YAML"),
+        ("a: 1\n---\nb: 2\n", "must be a single document"),
         ("", "is empty"),
         ("# nothing\n", "is empty"),
         ("a: \x00", "is not YAML"),

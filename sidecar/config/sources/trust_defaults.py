@@ -6,9 +6,10 @@ these values with the signed limits, like values that the file states (`check.ag
 
 from pathlib import Path
 
-from sidecar import saved_text
+from sidecar import file_kind, saved_text
 from sidecar.core.objects import trust
 from sidecar.core.reason import ProtocolError
+from sidecar.file_kind import FileKind
 
 ORIGIN = "trust document"
 
@@ -28,7 +29,8 @@ def read(path: Path) -> dict[str, int]:
     except OSError as error:
         raise ValueError(f"{path}: cannot be read: {error.strerror}") from None
     except ProtocolError as error:
-        raise ValueError(f"{path}: is not a trust document: {error.detail}") from None
+        why = file_kind.mismatch(path, FileKind.TRUST) or f"is not a trust document: {error.detail}"
+        raise ValueError(f"{path}: {why}") from None
     quorum, limits = unverified.quorum, unverified.limits
     return {
         "sync.quorum": max(quorum.r, quorum.n // 2 + 1),
