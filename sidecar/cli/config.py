@@ -1,21 +1,22 @@
 """`epochgate config`: check and show configuration files."""
 
 import os
+from collections.abc import Iterable
 from pathlib import Path
 
 import click
 
-from sidecar import clock
-from sidecar.cli.options.common_options import EXISTING_FILE, output_option
+from sidecar.cli import named_files
+from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import print_json, table
 from sidecar.config.check import against_trust, guarantee
 from sidecar.config.json_schema import schema as json_schema
 from sidecar.config.keys import KINDS
-from sidecar.config.problem import ConfigError
+from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.read import read_any
 from sidecar.config.sections import SidecarConfig
-from sidecar.core.objects import trust as trust_document
+from sidecar.core.objects.trust import Trust
 
 EXAMPLES = """\b
 Examples:
@@ -38,24 +39,61 @@ def config() -> None:
     help="Trust document of the fleet. With this file, the command also checks that the "
     "configuration respects the limits in the trust document.",
 )
-def check(file: Path, trust_file: Path | None) -> None:
+@click.option(
+    "--strict",
+    is_flag=True,
+    help="Treat warnings as errors. Use this option on the machine, and as the user, that will run "
+    "the process.",
+)
+def check(file: Path, trust_file: Path | None, *, strict: bool) -> None:
     """Check the configuration in FILE.
 
-    The command lists every mistake with its line. With --trust, the command also prints how many
-    peers may fail. It also prints how long the sidecar may still use a replaced epoch.
+    The command lists every mistake with its line. It also looks at the files and folders that the
+    configuration names. A missing one is only a warning, because it may exist on the machine that
+    will run the process.
+
+    With --trust, the command also prints how many peers may fail. It also prints how long the
+    sidecar may still use a replaced epoch.
+
+    Exit status 78: the configuration has a mistake.
     """
-    loaded = read_any(file, os.environ, trust=trust_file)
-    if trust_file is None:
-        console.print_text(f"ok: {file}; use --trust to check it against a trust document")
+    loaded = read_any(file, os.environ, files=False, trust=trust_file)
+    trust = None if trust_file is None else _read_trust(trust_file)
+    found = named_files.inspect(loaded)
+    errors, warnings = found.errors, [*loaded.warnings, *found.warnings]
+    if trust is not None:
+        errors += against_trust(loaded.config, trust, None)
+    elif found.trust is not None:
+        # Read again, to check the file's values against those that it takes from this document.
+        read_any(file, os.environ, files=False, trust=loaded.config.trust_file)
+        warnings += against_trust(loaded.config, found.trust, None)
+    if strict:
+        errors, warnings = errors + warnings, []
+    _print_problems("note", found.notes)
+    _print_problems("warning", warnings)
+    if errors:
+        raise ConfigError(errors)
+    if trust is None:
+        purpose = "see what it guarantees" if found.trust else "check it against a trust document"
+        caveat = ", but see the warnings" if warnings else ""
+        console.print_text(f"ok: {file}{caveat}; use --trust to {purpose}")
         return
-    trust = trust_document.parse(trust_file.read_bytes(), clock.now().wall)
-    problems = against_trust(loaded.config, trust, None)
-    if problems:
-        raise ConfigError(problems)
     console.print_text(f"ok: {file}, with trust version {trust.version} of {trust.domain}")
     if isinstance(loaded.config, SidecarConfig):
         for name, value in guarantee(loaded.config, trust).items():
             console.print_text(f"  {name} = {value}")
+
+
+def _read_trust(file: Path) -> Trust:
+    try:
+        return named_files.read_trust(file)
+    except ValueError as error:
+        raise console.CliError(f"--trust: {error}", console.BAD_DATA) from None
+
+
+def _print_problems(level: str, problems: Iterable[Problem]) -> None:
+    for problem in problems:
+        console.print_text(f"{level}: {problem}", err=True)
 
 
 @config.command(epilog="\b\nExample:\n  EPOCHGATE_SYNC__POLL=1s epochgate config show sidecar.yaml")
@@ -67,7 +105,9 @@ def show(file: Path, output: str) -> None:
     The command also prints where each value was set. Environment variables override the values in
     FILE. Password files are not read.
     """
-    origins = read_any(file, os.environ).origins
+    loaded = read_any(file, os.environ, files=False)
+    _print_problems("warning", loaded.warnings)
+    origins = loaded.origins
     if output == "json":
         print_json([{"path": s.path, "value": s.value, "origin": s.origin} for s in origins])
     else:
@@ -75,7 +115,7 @@ def show(file: Path, output: str) -> None:
 
 
 @config.command(epilog="\b\nExample:\n  epochgate config schema SidecarConfig > sidecarconfig.json")
-@click.argument("kind", type=click.Choice(list(KINDS)))
+@click.argument("kind", type=Word(list(KINDS)))
 def schema(kind: str) -> None:
     """Print the JSON Schema of configuration files, for editors."""
     print_json(json_schema(kind))

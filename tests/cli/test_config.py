@@ -63,7 +63,8 @@ def test_an_invalid_trust_document_exits_65(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = write(tmp_path, SIDECAR)
-    assert run("config", "check", path, "--trust", path) == 65
+    (tmp_path / "damaged.json").write_bytes(builders.trust_bytes()[:-9])
+    assert run("config", "check", path, "--trust", tmp_path / "damaged.json") == 65
     assert "EG608" in capsys.readouterr().err
 
 

@@ -1,21 +1,24 @@
 """Options and types of option values that many commands share."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from typing import TypeVar
 
 import click
 
-from sidecar.config import units
+from sidecar.config.as_written import spellings
 
 F = TypeVar("F", bound=Callable[..., object])
 
 FILE = click.Path(path_type=Path, dir_okay=False)
 FOLDER = click.Path(path_type=Path, file_okay=False)
 EXISTING_FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
+EXISTING_PATH = click.Path(path_type=Path, exists=True)
 EXISTING_FOLDER = click.Path(path_type=Path, file_okay=False, exists=True)
 
-_DAY_MS = 86_400_000
+
+_DURATION = replace(spellings.DURATION, wanted="a duration like 500ms, 4s, 24h or 365d")
 
 
 class Duration(click.ParamType[int]):
@@ -31,14 +34,22 @@ class Duration(click.ParamType[int]):
             return value
         text = str(value)
         try:
-            if text.endswith("d"):
-                return units.count(text[:-1]) * _DAY_MS
-            return units.duration(text)
-        except ValueError:
-            self.fail(f"{text!r} must be a duration like 500ms, 4s, 24h or 365d", param, ctx)
+            return _DURATION.read(text)
+        except ValueError as error:
+            self.fail(f"{text!r} {error}", param, ctx)
 
 
 DURATION = Duration()
+
+
+class Word(click.Choice[str]):
+    """One of a few words, typed in any case. The help shows the words as they are given."""
+
+    def convert(
+        self, value: object, param: click.Parameter | None, ctx: click.Context | None
+    ) -> str:
+        """Return the word as it is spelt in the list."""
+        return super().convert(spellings.word(str(value), self.choices) or value, param, ctx)
 
 
 def output_option(command: F) -> F:
@@ -53,6 +64,6 @@ def text_output_option(command: F) -> F:
 
 def _output_option(default: str) -> Callable[[F], F]:
     return click.option(
-        "-o", "output", type=click.Choice([default, "json"]), default=default, show_default=True,
+        "-o", "output", type=Word([default, "json"]), default=default, show_default=True,
         help="Output format.",
     )  # fmt: skip

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import click
 
+from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE
@@ -17,6 +18,7 @@ from sidecar.core.log import note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import OutcomeRecord, Record, StateChangeRecord
 from sidecar.core.reason import BY_CODE, ProtocolError
+from sidecar.file_kind import FileKind
 
 MB = 1_000_000
 
@@ -59,10 +61,15 @@ def read_log_keys(keys: Sequence[str], key_file: Path | None) -> list[NoteKey]:
         raise click.UsageError("use --key or --key-file, not both")
     try:
         if key_file is not None:
-            lines = key_file.read_bytes().splitlines() or [b""]
+            lines = saved_text.filled_lines(key_file.read_bytes()) or [b""]
             return [checkpoints.parse_vkey(line) for line in lines]
-        return [note.parse_key(key) for key in keys]
+        return [note.parse_key(key.strip()) for key in keys]
     except ProtocolError as error:
+        if key_file is not None and (other := file_kind.mismatch(key_file, FileKind.LOG_KEY)):
+            raise CliError(f"--key-file: {key_file}: {other}", BAD_DATA) from None
+        if any(file_kind.recognize(Path(key)) for key in keys):
+            problem = "--key takes the public key of the log itself; for a file, use --key-file"
+            raise CliError(problem, BAD_DATA) from None
         raise _not_a_key(error, "--key" if keys else str(key_file)) from None
 
 

@@ -46,7 +46,7 @@ def read_witness_policy(trust: Trust | None, witness_keys: Sequence[str]) -> Wit
     if not witness_keys:
         return trust.witnesses if trust is not None and trust.witnesses.keys else None
     try:
-        keys = {cosignature.parse_key(key).public: None for key in witness_keys}
+        keys = {cosignature.parse_key(key.strip()).public: None for key in witness_keys}
     except ProtocolError as error:
         raise CliError(f"{error.detail}: --witness; expected name+id+base64", BAD_DATA) from None
     return WitnessPolicy(keys, len(keys))
@@ -82,8 +82,7 @@ def _is_before_key_end(signature: Cosignature, keys: Mapping[PublicKey, int | No
 
 @click.command(
     "tlog-policy",
-    epilog="\b\nExample:\n"
-    "  epochgate audit tlog-policy /var/lib/epochgate/audit --trust trust.json",
+    epilog="\b\nExample:\n  epochgate audit tlog-policy AUDIT_FOLDER --trust trust.json",
 )
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.option(
