@@ -28,7 +28,7 @@ _WATCH_S = 0.1
 EXAMPLE = """\b
 Example:
   kubectl exec POD -c epochgate -- epochgate measure --config /etc/epochgate/sidecar.yaml
-  epochgate measure --config sidecar.yaml --model weights=/models/llama
+  epochgate measure --config sidecar.yaml --model weights=MODEL_FOLDER
 """
 
 
@@ -64,6 +64,8 @@ def measure(*, file: Path, models: tuple[tuple[str, Path], ...], output: str) ->
     Exit status 1: a file cannot be read.
     """
     loaded = read.read_sidecar(file, os.environ, files=False)
+    for warning in loaded.warnings:
+        console.print_text(f"warning: {warning}", err=True)
     integrity = loaded.config.integrity
     files = {item.name: Tree(item.path) for item in integrity.files}
     config = fingerprint.digest(loaded.origins)

@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 import msgspec
 
-from sidecar import clock
+from sidecar import clock, file_kind, saved_text
 from sidecar.audit.read import journal_set, provenance, prover
 from sidecar.audit.read.provenance_check import Findings, check
 from sidecar.audit.read.prover import NotYetError, ProvedRecord, PrunedError
@@ -41,7 +41,9 @@ from sidecar.core.log.record import DecisionRecord
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.file_kind import FileKind
 
+SAVED_MAX_BYTES = 4 * proof_bundle.MAX_BYTES  # with indentation, and in UTF-16
 NO_TRUST = "the epoch, policy and beat behind the decision: use --trust"
 NO_WITNESS = (
     "whether the log shows the same records to everyone: use --witness, or a --trust that lists "
@@ -49,8 +51,8 @@ NO_WITNESS = (
 )
 EXAMPLES = """\b
 Examples:
-  epochgate proof get /var/lib/epochgate/audit 9f3c0a11b2d4e5f6-17 -O proof.json
-  epochgate proof verify proof.json --key-file log.vkey --trust trust.json
+  epochgate proof get AUDIT_FOLDER DECISION_ID -O proof.json
+  epochgate proof verify proof.json --key-file LOG_KEY_FILE --trust trust.json
 """
 
 
@@ -59,9 +61,7 @@ def proof() -> None:
     """Create and verify proofs that an audit log contains a record."""
 
 
-@proof.command(
-    epilog="\b\nExample:\n  epochgate proof get /var/lib/epochgate/audit 17 -O proof.json"
-)
+@proof.command(epilog="\b\nExample:\n  epochgate proof get AUDIT_FOLDER DECISION_ID -O proof.json")
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.argument("which")
 @click.option("-O", "out", type=FILE, help="File to write the proof to.  [default: stdout]")
@@ -85,6 +85,7 @@ def get(
     proved as soon as a signed checkpoint includes it, which takes at most a second. `epochgate
     proof get` and `epochgate audit prove` are the same command.
     """
+    which = which.strip()  # a header that was cut from the output of curl ends with CR
     journal, index = _find_record(folder, which)
     key = find_log_key(journal, read_log_keys(keys, key_file))
     proved = _make_proof(journal, index, key)
@@ -137,7 +138,7 @@ def _find_record(folder: Path, which: str) -> tuple[Path, int]:
     return holding[0], int(digits)
 
 
-@proof.command(epilog="\b\nExample:\n  epochgate proof verify proof.json --key-file log.vkey")
+@proof.command(epilog="\b\nExample:\n  epochgate proof verify proof.json --key-file LOG_KEY_FILE")
 @click.argument("file", type=EXISTING_FILE)
 @click.option("--key", "keys", multiple=True, metavar="VKEY",
               help="Public key of the log, in the format NAME+ID+BASE64. The file log.vkey in the "
@@ -222,10 +223,16 @@ def inspect(file: Path, output: str) -> None:
     console.print_text("not verified; see: epochgate proof verify")
 
 
+def _refuse_other_kind(file: Path, wanted: FileKind) -> None:
+    if other := file_kind.mismatch(file, wanted):
+        raise CliError(f"{file}: {other}", BAD_DATA)
+
+
 def _read_trust(file: Path) -> Trust:
     try:
-        return trust.parse(file.read_bytes(), clock.now().wall)
+        return trust.parse(saved_text.compact_json(file.read_bytes()), clock.now().wall)
     except ProtocolError as error:
+        _refuse_other_kind(file, FileKind.TRUST)
         raise CliError(f"not a trust document: {file}: {error.detail}", BAD_DATA) from None
 
 
@@ -262,6 +269,9 @@ def _bundle_json(bundle: ProofBundle) -> dict[str, object]:
 def _read_bundle(file: Path) -> ProofBundle:
     try:
         with file.open("rb") as stream:
-            return proof_bundle.parse(stream.read(proof_bundle.MAX_BYTES + 1))
+            saved = stream.read(SAVED_MAX_BYTES + 1)
+        oversize = len(saved) > SAVED_MAX_BYTES
+        return proof_bundle.parse(saved if oversize else saved_text.compact_json(saved))
     except ProtocolError as error:
+        _refuse_other_kind(file, FileKind.PROOF)
         raise CliError(f"not a proof: {file}: {error.detail}", BAD_DATA) from None

@@ -45,8 +45,8 @@ FOLLOW_S = 0.25
 
 EXAMPLES = """\b
 Examples:
-  epochgate audit verify /var/lib/epochgate/audit
-  epochgate audit query /var/lib/epochgate/audit --since 15m --decision deny
+  epochgate audit verify AUDIT_FOLDER
+  epochgate audit query AUDIT_FOLDER --since 15m --decision deny
 """
 
 
@@ -62,9 +62,7 @@ audit.add_command(witness_options.tlog_policy_command)
 audit.add_command(get, "prove")  # the same as `epochgate proof get`
 
 
-@audit.command(
-    epilog="\b\nExample:\n  epochgate audit verify /var/lib/epochgate/audit --key-file log.vkey"
-)
+@audit.command(epilog="\b\nExample:\n  epochgate audit verify AUDIT_FOLDER --key-file LOG_KEY_FILE")
 @click.argument("folder", type=EXISTING_FOLDER)
 @KEYS
 @KEY_FILE
@@ -133,9 +131,7 @@ def _print_reports(folder: Path, reports: Mapping[Path, VerificationReport], out
     console.print_text(f"{len(reports)} logs; a missing log would not be noticed without its key")
 
 
-@audit.command(
-    "tail", epilog="\b\nExample:\n  epochgate audit tail /var/lib/epochgate/audit -n 50 -f"
-)
+@audit.command("tail", epilog="\b\nExample:\n  epochgate audit tail AUDIT_FOLDER -n 50")
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.option("-n", "count", type=click.IntRange(0, 1_000_000), default=20, show_default=True,
               help="Number of records to print.")  # fmt: skip
@@ -162,9 +158,7 @@ def tail_command(folder: Path, count: int, follow: bool, output: str) -> None:  
         time.sleep(FOLLOW_S)
 
 
-@audit.command(
-    epilog="\b\nExample:\n  epochgate audit export /var/lib/epochgate/audit /srv/www/log"
-)
+@audit.command(epilog="\b\nExample:\n  epochgate audit export AUDIT_FOLDER exported-log")
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.argument("to", type=click.Path(file_okay=False, path_type=Path))
 @KEYS

@@ -16,13 +16,9 @@ from sidecar.cli.output.console import print_json
 INDENT = "  "
 
 
-@click.command(
-    epilog="\b\nExample:\n  epochgate audit lineage 9f3c0a11b2d4e5f6-17 /logs/planner /logs/search"
-)
+@click.command(epilog="\b\nExample:\n  epochgate audit lineage DECISION_ID AUDIT_FOLDER")
 @click.argument("decision_id", metavar="ID")
-@click.argument(
-    "folders", type=EXISTING_FOLDER, nargs=-1, required=True, metavar="EXISTING_FOLDER..."
-)
+@click.argument("folders", type=EXISTING_FOLDER, nargs=-1, required=True, metavar="FOLDER...")
 @text_output_option
 @click.pass_context
 def lineage(

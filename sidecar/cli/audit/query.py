@@ -8,7 +8,7 @@ from typing import Any, TypeVar, get_args
 
 import click
 
-from sidecar import clock
+from sidecar import clock, file_kind, saved_text
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.read import journal_set
@@ -19,6 +19,7 @@ from sidecar.cli.options.common_options import (
     DURATION,
     EXISTING_FILE,
     EXISTING_FOLDER,
+    Word,
     text_output_option,
 )
 from sidecar.cli.options.journal_options import MB, format_record, format_time, progress_reporter
@@ -27,6 +28,7 @@ from sidecar.cli.output.console import BAD_DATA, CliError, print_json, table
 from sidecar.core.log.record import StateType
 from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.core.rules import audit_policy
+from sidecar.file_kind import FileKind
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -45,16 +47,18 @@ class Time(click.ParamType[int]):
         """Return the milliseconds; click also passes values that are converted already."""
         if isinstance(value, int):
             return value
-        text = str(value)
+        text = str(value).strip()
         try:
-            when = datetime.fromisoformat(text)
+            when = datetime.fromisoformat(text.upper().removesuffix(" UTC"))
         except ValueError:
             when = None
         if when is not None:
             aware = when if when.tzinfo is not None else when.replace(tzinfo=UTC)
             return int(aware.timestamp() * 1000)
         try:
-            return int(clock.now().wall) - int(DURATION.convert(text, param, ctx))
+            return int(clock.now().wall) - int(
+                DURATION.convert(text.removesuffix(" ago"), param, ctx)
+            )
         except click.BadParameter:
             self.fail(f"{text!r} must be like 15m, 2h, 1d or 2026-11-26T05:00:00Z", param, ctx)
 
@@ -77,9 +81,9 @@ _FILTERS = (
                       "2026-11-26T05:00:00Z."),
     click.option("--until", type=TIME, help="Only records before this time, such as 15m (15 "
                                             "minutes ago) or 2026-11-26T05:00:00Z."),
-    click.option("--type", "types", type=click.Choice(TYPES), multiple=True, metavar="TYPE",
+    click.option("--type", "types", type=Word(TYPES), multiple=True, metavar="TYPE",
                  help=f"Only records of this type: {', '.join(TYPES)}. Can be repeated."),
-    click.option("--decision", type=click.Choice(["permit", "deny"]),
+    click.option("--decision", type=Word(["permit", "deny"]),
                  help="Only decisions with this result."),
     click.option("--reason", callback=_parse_reason,
                  help="Only records with this reason code or slug, such as EG102 or "
@@ -132,15 +136,15 @@ def _keyed_digest(field: str, value: str | None, key_file: Path | None) -> str |
             f"--{field} needs --digest-key, because records contain only keyed digests"
         )
     try:
-        key = audit_policy.parse_key(key_file.read_bytes())
+        key = audit_policy.parse_key(b"".join(saved_text.filled_lines(key_file.read_bytes())))
     except ProtocolError as error:
-        raise CliError(f"not a digest key: {key_file}: {error.detail}", BAD_DATA) from None
+        why = file_kind.mismatch(key_file, FileKind.HEX_KEY) or error.detail
+        raise CliError(f"not a digest key: {key_file}: {why}", BAD_DATA) from None
     return audit_policy.keyed_digest(key, field.encode(), value.encode())
 
 
 @click.command(
-    epilog="\b\nExample:\n"
-    "  epochgate audit query /var/lib/epochgate/audit --since 15m --decision deny"
+    epilog="\b\nExample:\n  epochgate audit query AUDIT_FOLDER --since 15m --decision deny"
 )
 @click.argument("folder", type=EXISTING_FOLDER)
 @_filter_options
@@ -174,7 +178,7 @@ def query(
     context.exit(0 if shown else 1)
 
 
-@click.command(epilog="\b\nExample:\n  epochgate audit stats /var/lib/epochgate/audit --since 1h")
+@click.command(epilog="\b\nExample:\n  epochgate audit stats AUDIT_FOLDER --since 1h")
 @click.argument("folder", type=EXISTING_FOLDER)
 @_filter_options
 @text_output_option

@@ -42,8 +42,8 @@ SHOWN = 16  # characters of a digest or key id in a table
 
 EXAMPLE = """\b
 Example:
-  epochgate governance log --url http://authority:17013 --trust trust.json
-  epochgate governance verify --url http://authority:17013 --config authority.yaml
+  epochgate governance log --url AUTHORITY_URL --trust trust.json
+  epochgate governance verify --url AUTHORITY_URL --config authority.yaml
 """
 
 

@@ -28,6 +28,7 @@ from sidecar.cli.manifests.value_types import (
     typed,
     words,
 )
+from sidecar.config.as_written import spellings
 from sidecar.config.yaml_document import Node, Scalar, Table
 from sidecar.core.instant import WallMs
 from sidecar.core.lease.lease import Freshness
@@ -147,7 +148,8 @@ def _time(reader: _GivenReader, node: Node, path: str) -> WallMs:
 
 
 def _reason(reader: ManifestReader, node: Node, path: str) -> str:
-    code = reader.text(node, path)
+    written = reader.text(node, path)
+    code = spellings.word(written or "", BY_CODE) or written
     if code is not None and code not in BY_CODE:
         problem = f"{code!r} is not a reason code; `epochgate explain` lists them"
         reader.add_problem(node.origin, path, problem)
@@ -207,7 +209,7 @@ _REQUEST = mapping(
     },
     required=(),
 )
-_SEQ = ValueType({"type": "integer", "minimum": 1}, number(1, _SEQ_MAX).read)
+_SEQ = number(1, _SEQ_MAX)
 _EPOCH = mapping(
     dict,
     {
@@ -236,7 +238,7 @@ GIVEN = mapping(
         ).signed_as("wall"),
         "request": replace(_REQUEST, read=_request),
         "epoch": _EPOCH,
-        "lease": ValueType({"anyOf": [{"enum": list(LEASES)}, _LEASE.schema]}, _lease),
+        "lease": ValueType({"anyOf": [spellings.word_schema(LEASES), _LEASE.schema]}, _lease),
         "workload": mapping(
             dict, dict.fromkeys(("service", "region", "instance"), _text()), required=()
         ),
@@ -248,7 +250,8 @@ EXPECT = mapping(
     {
         "decision": words("Expected decision.", "permit", "deny", "exempt"),
         "reason": ValueType(
-            {"enum": sorted(BY_CODE), "description": "Reason code of a denial."}, _reason
+            {**spellings.word_schema(sorted(BY_CODE)), "description": "Reason code of a denial."},
+            _reason,
         ),
         "rule": text_of(schema_parts.name("Rule that decides.")),
         "route": text_of(schema_parts.name("Route of the request.")),

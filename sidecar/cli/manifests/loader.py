@@ -3,8 +3,8 @@
 Rules:
 
 * The result was parsed again by the parser of the sidecar, so sidecars accept every loaded file.
-* Files that contain canonical bytes already are returned unchanged or refused, because an epoch may
-  name their digest.
+* A built file is never built again, because an epoch may name its digest. If an editor has
+  formatted it, its canonical bytes are restored.
 * `load` refuses rules that no request can match. With `maybe_signed` it accepts them, because an
   earlier release may have signed them. All other functions accept them, too.
 """
@@ -12,6 +12,7 @@ Rules:
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+from sidecar import saved_text
 from sidecar.cli.manifests import manifest, unmatchable_rules
 from sidecar.cli.manifests import policy as policy_file
 from sidecar.cli.manifests import profile as profile_file
@@ -91,7 +92,9 @@ def built_kind(raw: bytes) -> str | None:
 
 
 def _load(path: Path, wanted: str | None, *, outer: bool) -> tuple[str, bytes, list[Problem]]:
-    raw = path.read_bytes()
+    manifest.refuse_other_kind(path, *(KINDS if wanted is None else (wanted,)))
+    saved = path.read_bytes()
+    raw = saved_text.compact_json(saved)
     built = built_kind(raw)
     if built is not None:
         _expect(path, built, wanted)
@@ -101,7 +104,7 @@ def _load(path: Path, wanted: str | None, *, outer: bool) -> tuple[str, bytes, l
             raw,
             [Problem("", wrong, str(path)) for wrong in unmatchable_rules.find_problems(raw)],
         )
-    kind, root, reader = manifest.parse(path, raw)
+    kind, root, reader = manifest.parse(path, saved)
     _expect(path, kind, wanted, root)
 
     def otherwise(name: str) -> PolicyBody:

@@ -13,8 +13,10 @@ from pathlib import Path
 
 import msgspec
 
+from sidecar import file_kind
 from sidecar.cli.output import console as text
 from sidecar.config import units, yaml_document
+from sidecar.config.as_written import spellings
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.yaml_document import Items, Node, Scalar, Table
 from sidecar.core.canonical import Name
@@ -181,7 +183,8 @@ class ManifestReader:
 
     def flag(self, node: Node | None, path: str) -> bool:
         """Return true or false; false if it is absent or not valid."""
-        return self.choice(node, path, ("true", "false")) == "true"
+        word = spellings.word(self.text(node, path) or "", spellings.FLAGS)
+        return spellings.FLAGS[word or self.choice(node, path, ("true", "false"), "false")]
 
     def check_distinct(self, items: Sequence[tuple[Node, str]], key: str = "") -> None:
         """Add a problem for each item whose value, or value of `key`, an earlier item has."""
@@ -197,7 +200,12 @@ class ManifestReader:
             seen.setdefault(value.text, value.origin)
 
     def choice(self, node: Node | None, path: str, known: Sequence[str], default: str = "") -> str:
-        """Return one of the known words; `default` if it is absent or not valid."""
+        """Return one of the known words, written in any case; else `default`."""
+        word = spellings.word(self.text(node, path) or "", known)
+        return word or self.exact(node, path, known, default)
+
+    def exact(self, node: Node | None, path: str, known: Sequence[str], default: str = "") -> str:
+        """Return one of the known words, written exactly so; else `default`."""
         value = self.text(node, path)
         if node is None or value is None or value in known:
             return value or default
@@ -217,14 +225,19 @@ def parse(path: Path, raw: bytes) -> tuple[str, Node, ManifestReader]:
         ResourceError: The file is not YAML, or uses anchors, aliases or tags.
     """
     try:
-        reader = ManifestReader(raw.decode())
-        root = yaml_document.parse(raw.decode(), str(path), reader.problems, MAX_BYTES)
-    except UnicodeDecodeError as error:
-        raise ResourceError([Problem("", f"is not UTF-8: {error.reason}", str(path))]) from None
+        source = yaml_document.decode(raw, str(path))
+        reader = ManifestReader(source)
+        root = yaml_document.parse(source, str(path), reader.problems, MAX_BYTES)
     except ConfigError as error:
         raise ResourceError(error.problems) from None
     kind = root.items.get("kind") if isinstance(root, Table) else None
     return (kind.text or "" if isinstance(kind, Scalar) else ""), root, reader
+
+
+def refuse_other_kind(path: Path, *kinds: str) -> None:
+    """Raise ResourceError, with what the file is for, if it is recognized as another kind."""
+    if other := file_kind.mismatch(path, *(file_kind.BY_NAME[kind] for kind in kinds)):
+        raise ResourceError([Problem("", other, str(path))])
 
 
 def read_frame(reader: ManifestReader, root: Node, kind: str) -> tuple[str, Node | None]:
@@ -234,8 +247,8 @@ def read_frame(reader: ManifestReader, root: Node, kind: str) -> tuple[str, Node
         The name in `metadata.name`, and the node of `spec`.
     """
     fields = reader.mapping(root, "", ("apiVersion", "kind", "metadata", "spec"))
-    reader.choice(fields.get("apiVersion"), "apiVersion", [API_VERSION])
-    reader.choice(fields.get("kind"), "kind", [kind])
+    reader.exact(fields.get("apiVersion"), "apiVersion", [API_VERSION])
+    reader.exact(fields.get("kind"), "kind", [kind])
     metadata = reader.mapping(fields.get("metadata"), "metadata", ("name",))
     return reader.name(metadata.get("name"), "metadata.name"), fields.get("spec")
 

@@ -19,6 +19,7 @@ from sidecar.cli.manifests.value_types import (
     typed,
     words,
 )
+from sidecar.config.as_written import spellings
 from sidecar.config.problem import Problem
 from sidecar.config.yaml_document import Node, Table
 from sidecar.core.rules import path_patterns
@@ -73,7 +74,7 @@ def _rule(reader: ManifestReader, node: Node, path: str) -> RuleBody:
 
 def in_flight(about: str) -> ValueType:
     """Return the type of `inFlight`: `cut`, or a mapping that says how long to drain."""
-    schema = {"anyOf": [{"const": "cut"}, _DRAIN.schema], "description": about}
+    schema = {"anyOf": [spellings.word_schema(["cut"]), _DRAIN.schema], "description": about}
     return ValueType(schema, _in_flight)
 
 
@@ -136,7 +137,10 @@ _RULE = mapping(
     },
     required=("name", "action", "paths"),
     keywords={
-        "not": {"properties": {"action": {"const": "deny"}}, "required": ["action", "validations"]}
+        "not": {
+            "properties": {"action": spellings.word_schema(["deny"])},
+            "required": ["action", "validations"],
+        }
     },
 )
 RULES = list_of(

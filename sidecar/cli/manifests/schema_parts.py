@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Any, get_args
 
 from sidecar.cli.manifests.manifest import NAME_RULE
+from sidecar.config.as_written import spellings
 from sidecar.core import canonical
 from sidecar.core.rules import policy_body
 
@@ -16,8 +17,6 @@ FIELD_RULE = "a header name in lower case"
 
 # A character of a path: printable ASCII except * / ? # and those that `unmatchable_rules` refuses.
 LETTER = r"[!$-)+-.0-;=@-\[\]-z|~]"
-_DURATION = "^[1-9][0-9]{0,14}(ms|s|m|h)$"
-_SPAN = "^(0|0(ms|s|m|h)|[1-9][0-9]{0,14}(ms|s|m|h))$"
 _PATTERN = rf"^(/(\*|{LETTER}*))*/(\*|\*\*|{LETTER}*)$"
 
 
@@ -40,12 +39,12 @@ def listed(item: Schema, about: str, *, unique: bool = False) -> Schema:
 
 def words(about: str, *known: str) -> Schema:
     """Return the schema of one of a few words."""
-    return {"enum": list(known), "description": about}
+    return {**spellings.word_schema(known), "description": about}
 
 
 def flag(about: str) -> Schema:
     """Return the schema of true or false."""
-    return {"type": "boolean", "description": about}
+    return {**spellings.flag_schema(), "description": about}
 
 
 def text(about: str) -> Schema:
@@ -82,13 +81,12 @@ def expression(about: str) -> Schema:
 
 def duration(about: str) -> Schema:
     """Return the schema of a duration of at least 1 ms."""
-    return {"type": "string", "pattern": _DURATION, "description": about}
+    return {**spellings.DURATION.schema(zero=False), "description": about}
 
 
 def span(about: str) -> Schema:
     """Return the schema of a duration that can be 0."""
-    text = {"type": "string", "pattern": _SPAN}
-    return {"anyOf": [text, {"const": 0}], "description": about}
+    return {**spellings.DURATION.schema(zero=True), "description": about}
 
 
 def typed(kind: Any) -> Schema:  # noqa: ANN401 - one of core's annotated types

@@ -19,11 +19,10 @@ import msgspec
 from sidecar.cli.manifests import schema_parts
 from sidecar.cli.manifests.manifest import ManifestReader, join_path
 from sidecar.cli.manifests.schema_parts import FIELD_RULE, Schema
+from sidecar.config.as_written import spellings
 from sidecar.config.yaml_document import Items, Node, Table
 from sidecar.core.canonical import FieldName
 from sidecar.core.rules.policy_body import DURATION_MAX_MS
-
-_SIZE = "^[1-9][0-9]{0,14}(B|KiB|MiB|GiB|TiB)$"
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,14 +160,14 @@ def duration(about: str, most_ms: int = DURATION_MAX_MS) -> ValueType:
 def size(about: str, most_bytes: int) -> ValueType:
     """Return the type of a size of 1 byte to `most_bytes`, signed in bytes."""
     return ValueType(
-        {"type": "string", "pattern": _SIZE, "description": about},
+        {**spellings.SIZE.schema(zero=False), "description": about},
         lambda reader, node, path: reader.size(node, path, most_bytes),
     )
 
 
 def number(least: int, most: int, about: str = "") -> ValueType:
     """Return the type of a whole number."""
-    schema: Schema = {"type": "integer", "minimum": least, "maximum": most}
+    schema = spellings.count_schema(least, most)
     return ValueType(
         {**schema, "description": about} if about else schema,
         lambda reader, node, path: reader.number(node, path, least, most),
@@ -186,7 +185,7 @@ def words(about: str, *known: str) -> ValueType:
 def constant(word: str, about: str = "") -> ValueType:
     """Return the type of a value that can only be one word, and is therefore not signed."""
     return ValueType(
-        {"const": word, "description": about} if about else {"const": word},
+        schema_parts.words(about, word) if about else spellings.word_schema([word]),
         lambda reader, node, path: reader.choice(node, path, [word], word),
         name="",
     )

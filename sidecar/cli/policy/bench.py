@@ -30,9 +30,9 @@ NS_PER_S = 1_000_000_000
 
 EXAMPLE = """\b
 Example:
-  epochgate policy bench policies/cases/openai.yaml
-  epochgate policy bench policy.yaml --routes routes.yaml --method POST --path /v1/completions
-  epochgate policy bench cases.yaml --count 10 > new.txt && benchstat old.txt new.txt
+  epochgate policy bench policy.yaml --routes routes.yaml \\
+      --method POST --path /v1/completions
+  epochgate policy bench cases.yaml > timings.txt
 """
 
 

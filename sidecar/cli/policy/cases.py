@@ -8,11 +8,13 @@ Rules:
 * A rule that decides no test case is reported, because a rule before it may shadow it.
 """
 
+import errno
 from collections.abc import Sequence
 from dataclasses import dataclass, fields
 from functools import lru_cache
 from pathlib import Path
 
+from sidecar import file_kind
 from sidecar.cli.manifests import loader, manifest
 from sidecar.cli.manifests.case import EXPECT, KIND, read_fixture
 from sidecar.cli.manifests.fixture import Fixture
@@ -25,6 +27,7 @@ from sidecar.core.rules.clauses import Clause
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import Policy, Rule
 from sidecar.core.rules.routes import RouteTable
+from sidecar.file_kind import FileKind
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +88,15 @@ class Result:
         return self.case.expected.is_met_by(self.actual)
 
 
-def load(path: Path) -> Suite | None:
+def load(
+    path: Path, policy_file: Path | None = None, routes_file: Path | None = None
+) -> Suite | None:
     """Read a GatePolicyTest file, and the policies and the route table that it names.
+
+    Args:
+        path: The file.
+        policy_file: The policy to test instead of those that the file names.
+        routes_file: The route table to use instead of the one that the file names.
 
     Returns:
         None if the file is of another kind: a folder may contain policies beside their test cases.
@@ -96,28 +106,38 @@ def load(path: Path) -> Suite | None:
         OSError: A file cannot be read.
     """
     raw = path.read_bytes()
-    if loader.built_kind(raw) is not None:
+    if file_kind.recognize(path) not in (None, FileKind.CASES, FileKind.EMPTY):
         return None
     kind, root, reader = manifest.parse(path, raw)
     if kind != KIND:
         return None
     _, spec = manifest.read_frame(reader, root, KIND)
     fields = reader.mapping(spec, "spec", ("policies", "routes", "cases"), ("defaults",))
-    name = reader.text(fields.get("routes"), "spec.routes")
+    routes_file = routes_file or _named_file(reader, fields.get("routes"), "spec.routes", path)
     # Read first, because it names the headers for the model and the tenant of a test case.
-    table = routes.parse(loader.load_routes(path.parent / name)) if name else None
+    table = routes.parse(loader.load_routes(routes_file)) if routes_file else None
     defaults = read_fixture(reader, fields.get("defaults"), "spec.defaults", Fixture(), table)
     items = reader.items(fields.get("cases"), "spec.cases")
     reader.check_distinct(items, "name")
     cases = tuple(_case(reader, node, where, defaults, table) for node, where in items)
-    policies = [
-        path.parent / (reader.text(node, where) or "")
-        for node, where in reader.items(fields.get("policies"), "spec.policies")
-    ]
+    named = reader.items(fields.get("policies"), "spec.policies")
+    policies = [policy_file] if policy_file else [_named_file(reader, *one, path) for one in named]
     reader.raise_problems()
     assert table is not None  # otherwise there was a problem
-    compiled = tuple((file, policy.parse(loader.load_policy(file))) for file in policies)
+    compiled = tuple((file, policy.parse(loader.load_policy(file))) for file in policies if file)
     return Suite(path, compiled, table, cases)
+
+
+def _named_file(reader: ManifestReader, node: Node | None, key: str, suite: Path) -> Path | None:
+    """Return the file that a key names. If it is missing, raise OSError with the key's place."""
+    name = reader.text(node, key)
+    if node is None or name is None:
+        return None
+    file = suite.parent / name
+    if not file.exists():
+        problem = f"{key}: {file} does not exist; paths start at the folder of {suite.name}"
+        raise FileNotFoundError(errno.ENOENT, problem, node.origin)
+    return file
 
 
 def run(suite: Suite) -> list[Result]:

@@ -5,27 +5,35 @@ digest of the bytes that `build` writes.
 """
 
 import importlib
+import os
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
 import click
 
-from sidecar.cli.manifests import unmatchable_rules
+from sidecar import file_kind
+from sidecar.cli.manifests import folders, loader, unmatchable_rules
 from sidecar.cli.manifests.case import KIND
 from sidecar.cli.manifests.loader import load, load_policy, load_routes
 from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.cli.options.common_options import EXISTING_FILE, FILE, output_option
+from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_PATH, FILE, output_option
 from sidecar.cli.output import console
 from sidecar.cli.policy import cases, coverage
 from sidecar.cli.policy.cases import Result, Suite
 from sidecar.config.problem import Problem
 from sidecar.core import canonical
+from sidecar.file_kind import FileKind
 
 __all__ = ["load_policy", "load_routes", "policy"]
 
-_SUFFIXES = (".yaml", ".yml")
-_SKIPPED_FOLDER = "invalid"  # contains examples of mistakes
-
+_TEST_EXAMPLES = """\b
+Examples:
+  epochgate policy test cases.yaml
+  epochgate examples policies --out .
+  epochgate policy test policies
+  epochgate policy test policies/cases/openai.yaml --policy policy.yaml
+"""
 
 # Command -> its module. These modules are imported only when their command runs, because clients of
 # peers and readers of logs take longer to import than everything else.
@@ -58,17 +66,19 @@ def policy() -> None:
     """Check, test, compare and publish policies and route tables."""
 
 
-@policy.command(epilog="\b\nExample:\n  epochgate policy check policies/openai.yaml")
-@click.argument("files", nargs=-1, required=True, type=EXISTING_FILE)
+@policy.command(epilog="\b\nExample:\n  epochgate policy check policy.yaml routes.yaml")
+@click.argument("places", metavar="FILE|DIR...", nargs=-1, required=True, type=EXISTING_PATH)
 @output_option
-def check(files: tuple[Path, ...], output: str) -> None:
+def check(places: tuple[Path, ...], output: str) -> None:
     """Check policies, route tables and profiles for mistakes.
 
-    The command reports all mistakes at once, each with its line and column.
+    The command reports all mistakes at once, each with its line and column. If you give a folder,
+    the command checks all its .yaml and .yml files. It skips files of other kinds, and folders
+    named `invalid`.
     """
     rows: list[dict[str, object]] = []
     problems: list[Problem] = []
-    for file in files:
+    for file in folders.find_some(places, loader.KINDS):
         try:
             kind, raw = load(file)
         except ResourceError as error:
@@ -81,9 +91,12 @@ def check(files: tuple[Path, ...], output: str) -> None:
         raise ResourceError(problems)
 
 
-@policy.command(epilog="\b\nExample:\n  epochgate policy test policies/cases")
-@click.argument("places", metavar="FILE|DIR...", nargs=-1, required=True,
-                type=click.Path(path_type=Path, exists=True))  # fmt: skip
+@policy.command(epilog=_TEST_EXAMPLES)
+@click.argument("places", metavar="FILE|DIR...", nargs=-1, required=True, type=EXISTING_PATH)
+@click.option("--policy", "policy_file", type=EXISTING_FILE,
+              help="Policy to test.  [default: spec.policies of the test cases]")  # fmt: skip
+@click.option("--routes", "routes_file", type=EXISTING_FILE,
+              help="Route table to use.  [default: spec.routes of the test cases]")  # fmt: skip
 @click.option(
     "--fail-on-empty", is_flag=True, help="Exit with status 2 if the files contain no test case."
 )
@@ -101,6 +114,8 @@ def check(files: tuple[Path, ...], output: str) -> None:
 def test(
     places: tuple[Path, ...],
     *,
+    policy_file: Path | None,
+    routes_file: Path | None,
     fail_on_empty: bool,
     covering: bool,
     threshold: float | None,
@@ -114,7 +129,7 @@ def test(
 
     Exit status 2: a test case failed.
     """
-    suites = _suites(places)
+    suites = _suites(places, policy_file, routes_file)
     results = [result for suite in suites for result in cases.run(suite)]
     undecided = cases.undecided_rules(suites, results)
     coverages = coverage.measure(suites) if covering or threshold is not None else []
@@ -136,9 +151,7 @@ def test(
             raise console.CliError(f"{problem}; --coverage lists the rest", console.TESTS_FAILED)
 
 
-@policy.command(
-    epilog="\b\nExample:\n  epochgate policy build policies/openai.yaml --out policy.json"
-)
+@policy.command(epilog="\b\nExample:\n  epochgate policy build policy.yaml --out policy.json")
 @click.argument("file", type=EXISTING_FILE)
 @click.option("--out", required=True, type=FILE,
               help="File to write the canonical JSON to.")  # fmt: skip
@@ -166,34 +179,43 @@ def _print_rows(rows: Sequence[dict[str, object]], output: str) -> None:
         console.table(list(rows[0]), [list(row.values()) for row in rows])
 
 
-def _suites(places: Sequence[Path]) -> list[Suite]:
+def _suites(
+    places: Sequence[Path], policy_file: Path | None, routes_file: Path | None
+) -> list[Suite]:
     suites: list[Suite] = []
     problems: list[Problem] = []
-    for place in places:
-        for file in _files(place):
-            try:
-                suite = cases.load(file)
-            except ResourceError as error:
-                problems += error.problems
-                continue
-            if suite is not None:
-                suites.append(suite)
-            elif file == place:
-                problems.append(Problem("kind", f"must be {KIND}", str(file)))
+    for file in folders.find(places, [KIND]):
+        try:
+            suite = cases.load(file, policy_file, routes_file)
+        except ResourceError as error:
+            problems += error.problems
+            continue
+        if suite is not None:
+            suites.append(suite)
+        elif file in places:
+            problems.append(_without_cases(file))
+        else:
+            console.print_text(f"warning: {file}: skipped, because its kind is unknown", err=True)
     if problems:
-        raise ResourceError(problems)
+        raise ResourceError(list(dict.fromkeys(problems)))
     return suites
 
 
-def _files(place: Path) -> list[Path]:
-    if not place.is_dir():
-        return [place]
-    candidates = sorted(file for file in place.rglob("*") if file.suffix in _SUFFIXES)
-    return [
-        file
-        for file in candidates
-        if file.is_file() and _SKIPPED_FOLDER not in file.relative_to(place).parts
-    ]
+def _without_cases(file: Path) -> Problem:
+    """Return what to run instead of `policy test` for a file that has no test cases."""
+    found = file_kind.recognize(file)
+    if found is not FileKind.POLICY and found is not FileKind.ROUTES:
+        other = file_kind.mismatch(file, FileKind.CASES)
+        return Problem("" if other else "kind", other or f"must be {KIND}", str(file))
+    stem = file.name.partition(".")[0]
+    nearby = (file.parent / name for name in (f"cases/{stem}.yaml", "cases.yaml"))
+    suite = next(
+        (one for one in nearby if file_kind.recognize(one) is FileKind.CASES), "CASES_FILE"
+    )
+    option = "--policy" if found is FileKind.POLICY else "--routes"
+    command = shlex.join(["epochgate", "policy", "test", str(suite), option, str(file)])
+    problem = f"is {found.title}; give the file with the test cases (kind {KIND}): {command}"
+    return Problem("", problem, str(file))
 
 
 def _show_results(results: Sequence[Result], undecided: Sequence[tuple[Path, str]]) -> None:
@@ -201,12 +223,12 @@ def _show_results(results: Sequence[Result], undecided: Sequence[tuple[Path, str
         console.table(
             ["result", "policy", "case", "expected", "found"],
             [
-                (_word(r), r.policy.name, r.case.name, r.case.expected, r.actual)
+                (_word(r), os.path.normpath(r.policy), r.case.name, r.case.expected, r.actual)
                 for r in results
             ],
         )  # fmt: skip
     for file, rule in undecided:
-        console.print_text(f"no test case is decided by: {file}: rule {rule}")
+        console.print_text(f"no test case is decided by: {os.path.normpath(file)}: rule {rule}")
     passed = sum(result.passed for result in results)
     console.print_text(f"{passed} of {len(results)} cases passed")
 

@@ -20,9 +20,10 @@ OBSERVED = "the policy is in observe mode, so the request is forwarded"
 
 EXAMPLE = """\b
 Example:
-  epochgate policy explain policy.yaml --routes routes.yaml --method POST --path /v1/completions
-  epochgate policy explain policy.yaml --routes routes.yaml -f request.json -H 'x-tenant: acme'
-  epochgate policy explain policy.yaml --routes routes.yaml -f cases.yaml --case 'old epoch' -o json
+  epochgate policy explain policy.yaml --routes routes.yaml \\
+      --method POST --path /v1/completions -H 'x-tenant: acme'
+  epochgate policy explain policy.yaml --routes routes.yaml \\
+      -f cases.yaml --case chat -o json
 """
 
 

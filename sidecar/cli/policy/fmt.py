@@ -1,23 +1,26 @@
 """`epochgate policy fmt` formats manifests; `epochgate policy schema` prints their schemas."""
 
 import difflib
+import shlex
 from pathlib import Path
 
 import click
 
-from sidecar.cli.manifests import manifest
+from sidecar import saved_text
+from sidecar.cli.manifests import folders, loader, manifest
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.manifests.schema import KINDS, file_name
 from sidecar.cli.manifests.schema import schema as json_schema
-from sidecar.cli.options.common_options import EXISTING_FILE
+from sidecar.cli.options.common_options import EXISTING_PATH, Word
 from sidecar.cli.output import console
 from sidecar.cli.policy.formatter.formatter import UnformattableError, format_manifest
-from sidecar.config.problem import Problem
+from sidecar.config import yaml_document
+from sidecar.config.problem import ConfigError, Problem
 
 _EXAMPLE = """\b
 Example:
-  epochgate policy fmt -w policies/openai.yaml
-  epochgate policy fmt --check policies/*.yaml policies/cases/*.yaml
+  epochgate policy fmt -w policy.yaml routes.yaml
+  epochgate policy fmt --check policy.yaml routes.yaml
 """
 _SCHEMA_EXAMPLE = """\b
 Example:
@@ -27,8 +30,7 @@ Example:
 
 
 @click.command(epilog=_EXAMPLE)
-@click.argument("files", nargs=-1, required=True,
-                type=EXISTING_FILE)  # fmt: skip
+@click.argument("places", metavar="FILE|DIR...", nargs=-1, required=True, type=EXISTING_PATH)
 @click.option(
     "--check", is_flag=True, help="List the files that are not formatted, without changing them."
 )
@@ -43,7 +45,7 @@ Example:
     is_flag=True,
     help="Write the formatted text to the files, and list the changed files.",
 )
-def fmt(files: tuple[Path, ...], *, check: bool, diff: bool, write: bool) -> None:
+def fmt(places: tuple[Path, ...], *, check: bool, diff: bool, write: bool) -> None:
     """Format policies, route tables, profiles and test cases.
 
     The command changes the order of keys, the indentation and the quotes of YAML files. It keeps
@@ -55,6 +57,7 @@ def fmt(files: tuple[Path, ...], *, check: bool, diff: bool, write: bool) -> Non
     """
     if write and (check or diff):
         raise click.UsageError("-w cannot be combined with --check or --diff")
+    files = folders.find_some(places, list(KINDS))
     if len(files) > 1 and not (check or diff or write):
         raise click.UsageError("several files need one of -w, --check or --diff")
     texts = {file: _formatted(file) for file in files}
@@ -70,11 +73,12 @@ def fmt(files: tuple[Path, ...], *, check: bool, diff: bool, write: bool) -> Non
             console.print_text(str(file))
     if changed and (check or diff):
         problem = f"{len(changed)} of {len(files)} files are not formatted"
-        raise console.CliError(f"{problem}; run: epochgate policy fmt -w", console.DIFFERENT)
+        command = shlex.join(["epochgate", "policy", "fmt", "-w", *map(str, places)])
+        raise console.CliError(f"{problem}; run: {command}", console.DIFFERENT)
 
 
 @click.command(epilog=_SCHEMA_EXAMPLE)
-@click.argument("kind", type=click.Choice(list(KINDS)), required=False)
+@click.argument("kind", type=Word(list(KINDS)), required=False)
 def schema(kind: str | None) -> None:
     """Print the JSON Schema of a kind of file, for editors.
 
@@ -89,13 +93,17 @@ def schema(kind: str | None) -> None:
 
 def _text(file: Path) -> str:
     try:
-        return file.read_text("utf-8")
-    except UnicodeDecodeError as error:
-        raise ResourceError([Problem("", f"is not UTF-8: {error.reason}", str(file))]) from None
+        return yaml_document.decode(file.read_bytes(), str(file))
+    except ConfigError as error:
+        raise ResourceError(error.problems) from None
 
 
 def _formatted(file: Path) -> str:
+    manifest.refuse_other_kind(file, *KINDS)
     source = _text(file)
+    if loader.built_kind(saved_text.compact_json(source.encode())):
+        problem = "is the output of `epochgate policy build`; format the YAML file instead"
+        raise ResourceError([Problem("", problem, str(file))])
     kind, _, reader = manifest.parse(file, source.encode())
     reader.raise_problems()
     if kind not in KINDS:

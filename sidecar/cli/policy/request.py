@@ -11,10 +11,11 @@ from typing import Any, TypeVar
 
 import click
 
+from sidecar import file_kind
 from sidecar.cli.manifests.case import KIND, read_fixture
 from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.manifests.loader import load_policy, load_routes
-from sidecar.cli.manifests.manifest import ManifestReader, ResourceError
+from sidecar.cli.manifests.manifest import ManifestReader, ResourceError, suggest
 from sidecar.cli.options.common_options import EXISTING_FILE
 from sidecar.cli.output import console
 from sidecar.cli.policy import cases
@@ -24,6 +25,7 @@ from sidecar.config.yaml_document import Items, Node, Scalar, Table
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
+from sidecar.file_kind import FileKind
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -101,12 +103,18 @@ def _case(file: Path | None, name: str) -> Fixture:
     for case in suite.cases:
         if case.name == name:
             return case.fixture
-    raise console.CliError(f"{file}: no test case is named {name!r}", console.BAD_DATA)
+    similar = suggest(name, (case.name for case in suite.cases), listed=False)
+    raise console.CliError(f"{file}: no test case is named {name!r}{similar}", console.BAD_DATA)
 
 
 def _parsed(file: Path) -> Node:
+    if found := file_kind.recognize(file):
+        hint = "; choose a test case with --case NAME" if found is FileKind.CASES else ""
+        raise console.CliError(
+            f"-f: {file}: is {found.title}, not a request{hint}", console.BAD_DATA
+        )
     try:
-        return yaml_document.parse(file.read_text(), str(file))
+        return yaml_document.parse(yaml_document.decode(file.read_bytes(), str(file)), str(file))
     except ConfigError as error:
         raise ResourceError(error.problems) from None
 

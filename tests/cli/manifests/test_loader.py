@@ -7,6 +7,7 @@ import pytest
 from sidecar.cli.manifests import loader
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.rules import policy
+from sidecar.file_kind import BY_NAME
 from tests.cli.written import POLICY, ROUTES, found
 
 
@@ -26,7 +27,7 @@ def test_canonical_bytes_are_loaded_unchanged(file: Path, text: str, kind: str) 
 def test_canonical_bytes_that_sidecars_refuse_are_refused(file: Path) -> None:
     file.write_text(POLICY)
     built = loader.load_policy(file)
-    for damaged in (built + b"\n", built.replace(b"/v1/**", b"/v1/*x"), built[:-1]):
+    for damaged in (built + b"x", built.replace(b"/v1/**", b"/v1/*x"), built[:-1]):
         file.write_bytes(damaged)
         with pytest.raises(ResourceError):
             loader.load_policy(file)
@@ -34,7 +35,7 @@ def test_canonical_bytes_that_sidecars_refuse_are_refused(file: Path) -> None:
 
 def test_each_kind_is_accepted_only_where_it_is_wanted(file: Path) -> None:
     for text, other in ((POLICY, loader.ROUTES), (ROUTES, loader.POLICY)):
-        assert found(file, text, other)[0].endswith(f"must be {other}")
+        assert f", not {BY_NAME[other].title};" in found(file, text, other)[0]
         file.write_text(text)
         file.write_bytes(loader.load(file)[1])
         with pytest.raises(ResourceError):

@@ -72,8 +72,8 @@ def check(tmp_path, text, problem, seen):
          "6:17: spec.model.from: 'header' is not body"),
         ("model: {from: body, maxBytes: 2MiB}", False,
          "6:33: spec.model.maxBytes: must be 1B to 1MiB"),
-        ("parent: {required: yes, maxAge: 10s}", False,
-         "6:22: spec.parent.required: 'yes' is not true or false"),
+        ("parent: {required: ja, maxAge: 10s}", False,
+         "6:22: spec.parent.required: 'ja' is not true or false"),
         ("audit: {headers: [authorization]}", True,
          "6:20: spec.audit.headers[0]: 'authorization' carries credentials and cannot be "
          "recorded"),
@@ -131,8 +131,8 @@ def check(tmp_path, text, problem, seen):
         ("variables:\n  "
          "- {name: tier, expression: variables.big}\n  "
          "- {name: big, expression: request.model}", False,
-         "7:30: spec.variables[0].expression: variables.big is not known; docs/expressions.md "
-         "lists what is available"),
+         "7:30: spec.variables[0].expression: variables.big is not known; `epochgate examples "
+         "docs/expressions.md` lists what is available"),
         ("variables: [{name: tier, expression: request.tenant}]\n  "
          "validations: [{name: gold, expression: variables.teir == 'gold'}]", False,
          "7:42: spec.validations[0].expression: variables.teir is not known; did you mean "

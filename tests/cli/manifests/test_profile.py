@@ -94,5 +94,5 @@ def test_each_problem_is_reported_with_its_place(
 
 
 def test_a_policy_is_not_a_profile(tmp_path: Path) -> None:
-    with pytest.raises(ResourceError, match="must be Profile"):
+    with pytest.raises(ResourceError, match="is a policy, not a profile"):
         built(tmp_path, GOOD.replace("kind: Profile", "kind: GatePolicy"))

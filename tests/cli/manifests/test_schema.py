@@ -97,7 +97,7 @@ def test_a_mapping_has_only_its_keys() -> None:
     valid = jsonschema.Draft202012Validator(made).is_valid
     assert valid({"a": True})
     assert valid({"a": True, "b": ["t"]})
-    assert not any(map(valid, ({}, {"a": 1}, {"a": True, "b": []}, {"a": True, "c": 1})))
+    assert not any(map(valid, ({}, {"a": 2}, {"a": True, "b": []}, {"a": True, "c": 1})))
 
 
 def test_a_span_can_be_0_and_a_duration_cannot() -> None:

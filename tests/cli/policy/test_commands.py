@@ -116,7 +116,7 @@ def test_test_exits_with_2_and_shows_expected_and_actual_decision(tmp_path: Path
     done = run("test", failing(tmp_path))
     assert done.exit_code == 2
     line = next(line for line in done.stdout.splitlines() if line.startswith("FAIL"))
-    assert line.split() == ["FAIL", "openai.yaml", "c", "permit", "deny", "EG204", "deny-sleep"]
+    assert line.split() == ["FAIL", str(OPENAI), "c", "permit", "deny", "EG204", "deny-sleep"]
     assert "1 of 1 cases failed" in done.stderr
     assert "rule permit-inference" in done.stdout
 
@@ -140,7 +140,7 @@ def test_an_empty_folder_fails_only_with_fail_on_empty(
 def test_test_refuses_a_file_of_another_kind_when_it_is_named() -> None:
     done = run("test", OPENAI)
     assert (done.exit_code, done.stdout) == (65, "")
-    assert "must be GatePolicyTest" in done.stderr
+    assert "give the file with the test cases" in done.stderr
 
 
 def test_test_refuses_test_cases_for_an_invalid_policy(tmp_path: Path) -> None:

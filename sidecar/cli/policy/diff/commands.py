@@ -24,7 +24,10 @@ SUMMARIES = {
 }
 
 
-@click.command(epilog="\b\nExample:\n  epochgate policy diff policy.yaml candidate.yaml")
+@click.command(
+    epilog="\b\nExample:\n  epochgate examples policies --out .\n"
+    "  epochgate policy diff policies/openai.yaml policy.yaml"
+)
 @click.argument("old", type=EXISTING_FILE)
 @click.argument("new", type=EXISTING_FILE)
 @output_option

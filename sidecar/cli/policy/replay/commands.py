@@ -10,7 +10,7 @@ import click
 from sidecar.cli.audit.query import TIME
 from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.options import journal_options
-from sidecar.cli.options.common_options import EXISTING_FILE, output_option
+from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.output import console
 from sidecar.cli.policy.replay import record_source
 from sidecar.cli.policy.replay.candidate import Assumptions, Candidate, Replay
@@ -33,8 +33,11 @@ LISTED = (Kind.LOOSER, Kind.TIGHTER, Kind.OBSERVED, Kind.MOVED)
 
 EXAMPLE = """\b
 Example:
-  epochgate policy replay --audit /var/lib/epochgate/audit --candidate new.yaml --routes routes.yaml
-  epochgate policy replay --audit log.jsonl --candidate new.yaml --fail-on-flip deny-to-permit
+  epochgate policy replay --audit AUDIT_FOLDER --candidate policy.yaml \\
+      --routes routes.yaml
+  epochgate audit query AUDIT_FOLDER --since 1h -o json > log.jsonl
+  epochgate policy replay --audit log.jsonl --candidate policy.yaml \\
+      --fail-on-flip deny-to-permit
 """
 
 _OPTIONS = (
@@ -66,7 +69,7 @@ _OPTIONS = (
     click.option("--insecure-no-verify", "unverified", is_flag=True,
                  help="Do not verify the log. This takes half the time, but the records may be "
                       "forged."),
-    click.option("--fail-on-flip", "fail_on", type=click.Choice(list(FAIL_ON)),
+    click.option("--fail-on-flip", "fail_on", type=Word(list(FAIL_ON)),
                  help="Exit with status 83 if the new policy causes at least one change of this "
                       "kind."),
     output_option,

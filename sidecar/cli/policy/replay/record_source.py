@@ -11,14 +11,17 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import journal_set, tlog_client, verifier
 from sidecar.cli.options import journal_options
+from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.cli.policy.replay.candidate import Replay
 from sidecar.cli.policy.replay.progress import Progress
 from sidecar.core.log import record, tiles
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.file_kind import FileKind
 
 TELL_RECORDS = 10_000
 READ, FAILED, VERIFIED = "not verified", "failed", "verified"
@@ -112,8 +115,20 @@ def _export(folder: Path, keys: Sequence[NoteKey], replay: Replay, *, verify: bo
 
 
 def _file(path: Path, replay: Replay) -> Source:
-    _take(segments.read(path, 0), replay, Progress(path.name, path.stat().st_size))
+    if file_kind.recognize(path) not in (None, FileKind.RECORDS, FileKind.EMPTY):
+        raise CliError(f"--audit: {path}: {file_kind.mismatch(path, FileKind.RECORDS)}", BAD_DATA)
+    _take(_saved_lines(path), replay, Progress(path.name, path.stat().st_size))
     return Source(path, "file", READ, ["a file of records has no checkpoint"], replay)
+
+
+def _saved_lines(path: Path) -> Iterator[bytes]:
+    """Yield the records in a file that a shell or an editor saved, without loading all of it."""
+    with path.open("rb") as start:
+        encoding = saved_text.encoding_of(start.read(4))
+    with path.open(encoding=encoding, errors="replace") as file:
+        while line := file.readline(2 * record.MAX_BYTES):
+            if text := line.lstrip("\ufeff").strip():
+                yield text.encode() + b"\n"
 
 
 def _take(lines: Iterator[bytes], replay: Replay, progress: Progress) -> None:
