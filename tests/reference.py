@@ -169,8 +169,10 @@ def configuration():
         "```yaml", "apiVersion: epochgate.io/v1alpha1", "kind: SidecarConfig", "spec:",
         "  service: chat", "  sync: {poll: 250ms, ...}", "  ...", "```", "",
         "- All keys below are under `spec`. Unknown keys are errors.",
-        "- Durations have the units `ms`, `s`, `m` or `h`; sizes have `B`, `KiB`, `MiB`, `GiB` or "
-        "`TiB`.",
+        "- Durations are written like `250ms`, `1m30s` or `7d`, and sizes like `64KiB` or `1GiB`. "
+        "[How files and values are read](saved-files.md) lists all spellings.",
+        "- Defaults from the trust document are read from `trust.file` when the process starts. "
+        "They do not count for the digest of the configuration.",
         "- For the keys under `timeouts`, 0 means no limit.",
         "- Many limits have a [reason code](reasons.md) in parentheses, for example (`EG003`). The "
         "sidecar reports this code if the limit is exceeded.",

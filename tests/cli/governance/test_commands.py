@@ -50,7 +50,7 @@ def entry(number: int) -> Entry:
 async def write_log(folder: Path, under: trust.Trust, count: int) -> None:
     log = logs.setup("error", io.StringIO(), lambda _: None)
     governance_log = GovernanceLog(folder, builders.signer(Role.LOG), "test", log)
-    governance_log.write_start(under)
+    governance_log.write_start()
     for number in range(count):
         governance_log._append(entry(number))
     governance_log.finish()
