@@ -30,7 +30,7 @@ ENVELOPE_MAX_BYTES = 64 * 1024  # of the largest object that can contradict anot
 EXAMPLE = """\b
 Example:
   epochgate evidence --config sidecar.yaml
-  epochgate evidence --state /var/lib/epochgate --out evidence
+  epochgate evidence --config sidecar.yaml --out evidence
 """
 
 
@@ -78,7 +78,7 @@ def _state_folder(config: Path | None, state: Path | None) -> Path:
     if (config is None) == (state is None):
         raise CliError("evidence: use either --config sidecar.yaml or --state DIR", console.USAGE)
     if config is not None:
-        return read.read_sidecar(config, os.environ).config.state_dir
+        return read.read_sidecar(config, os.environ, files=False).config.state_dir
     assert state is not None, "one of the two"
     return state
 
@@ -132,11 +132,12 @@ def _rows(conflicts: list[dict[str, Any]]) -> Iterator[list[object]]:
     for item in conflicts:
         for index, side in enumerate(item["objects"]):
             named = [item["evidence"], item["reason"], "yes" if item["cleared"] else "no"]
-            vouched = f", epoch {side['epoch']['seq']} {side['epoch']['sha256'][:SHORT]}"
+            mark = side["epoch"]  # only beats name an epoch
+            vouched = f", epoch {mark['seq']} {mark['sha256'][:SHORT]}" if mark else ""
             yield [
                 *(named if index == 0 else ["", "", ""]),
                 f"{side['type']} {side['seq']} {side['sha256'][:SHORT]}"
-                f"{vouched if side['epoch'] else ''}, {format_time(side['issued_at'])}",
+                f"{vouched}, {format_time(side['issued_at'])}",
                 " ".join(key[:SHORT] for key in side["signed_by"]),
             ]
 

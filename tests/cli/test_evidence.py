@@ -1,6 +1,7 @@
 """`epochgate evidence` on the state folder of a sidecar."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -94,3 +95,10 @@ def test_missing_options_and_files_are_errors(options: list[str], code: int) -> 
 def test_an_unknown_state_file_format_is_an_error(tmp_path: Path) -> None:
     (tmp_path / FILE).write_bytes(high_water_marks.TYPE.encode())
     assert CliRunner().invoke(evidence, ["--state", str(tmp_path)]).exit_code == 80
+
+
+def test_two_epochs_with_one_number_are_shown(tmp_path: Path) -> None:
+    state = FollowerState(TRUST, None)
+    twins = tuple(builders.epoch_bytes(TRUST, reason=reason) for reason in ("one", "two"))
+    state.latch(replace(conflict(state), envelopes=twins))
+    assert ask(tmp_path, state).output.count("in-toto+json 1 ") == 2
