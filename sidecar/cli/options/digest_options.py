@@ -32,9 +32,10 @@ class _Digest(click.ParamType[str]):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> str:
-        if not _SHA256.fullmatch(str(value)):
+        sha256 = str(value).strip().lower()  # PowerShell prints digests in upper case
+        if not _SHA256.fullmatch(sha256):
             self.fail(f"{str(value)[:80]!r} must be 64 digits 0-9 a-f", param, ctx)
-        return str(value)
+        return sha256
 
 
 class _Model(click.ParamType[tuple[str, str]]):
@@ -46,6 +47,7 @@ class _Model(click.ParamType[tuple[str, str]]):
         if isinstance(value, tuple):
             return value
         name, _, sha256 = str(value).partition("=")
+        sha256 = sha256.strip().lower()
         if not NAME.fullmatch(name) or not _SHA256.fullmatch(sha256):
             self.fail(f"{str(value)[:160]!r} must be NAME=SHA256, 64 digits 0-9 a-f", param, ctx)
         return name, sha256

@@ -64,7 +64,7 @@ class _FileOrDigestType(click.ParamType[FileOrDigest]):
             return text
         if not text.startswith(PREFIX):
             return Path(text)
-        digest = text.removeprefix(PREFIX)
+        digest = text.removeprefix(PREFIX).strip().lower()
         if not _DIGEST.fullmatch(digest):
             self.fail(f"{text[:80]!r} must be sha256: and 64 digits 0-9 a-f", param, ctx)
         return digest

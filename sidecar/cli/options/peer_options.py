@@ -14,7 +14,7 @@ from typing import TypeVar
 
 import click
 
-from sidecar import clock, signer
+from sidecar import clock, saved_text, signer
 from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
 from sidecar.cli.options.common_options import FILE
 from sidecar.cli.output import console
@@ -24,6 +24,7 @@ from sidecar.config.sections import PeerAddress
 from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.file_kind import FileKind, mismatch
 from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
@@ -132,11 +133,10 @@ def load_trust(path: Path) -> Trust:
         CliError: the file is no valid trust document.
     """
     try:
-        return trust_object.parse(path.read_bytes().removesuffix(b"\n"), clock.now().wall)
+        return trust_object.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
     except ProtocolError as error:
-        raise CliError(
-            f"trust document: {path}: {error}; get a fresh copy", console.VERIFICATION_FAILED
-        ) from None
+        problem = mismatch(path, FileKind.TRUST) or f"{error}; get a fresh copy"
+        raise CliError(f"trust document: {path}: {problem}", console.VERIFICATION_FAILED) from None
 
 
 def load_keys(names: Sequence[str]) -> list[Signer]:

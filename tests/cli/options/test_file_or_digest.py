@@ -24,7 +24,7 @@ def test_digests_and_files_are_distinguished() -> None:
     assert ARTEFACT.convert("policy.yaml", None, None) == Path("policy.yaml")
 
 
-@pytest.mark.parametrize("said", ["sha256:", "sha256:12", f"sha256:{DIGEST.upper()}"])
+@pytest.mark.parametrize("said", ["sha256:", "sha256:12", "sha256:" + "g" * 64])
 def test_malformed_digests_are_refused(said: str) -> None:
     with pytest.raises(click.BadParameter, match="sha256: and 64 digits 0-9 a-f"):
         ARTEFACT.convert(said, None, None)
