@@ -21,7 +21,7 @@ from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
 Example:
-  epochgate wait --epoch 7 --all --timeout 60s --config authority.yaml
+  epochgate wait --epoch 1 --all --timeout 60s --config authority.yaml
 """
 
 

@@ -4,10 +4,11 @@ Rules:
 
 * All functions depend only on their arguments. The caller provides times and random IDs.
 * Each signed object is verified with the parser of the sidecar before it is returned.
-* Missing keys and keys without the required role are reported before anything is signed.
+* Missing keys and keys without the required role are reported before anything is signed. The
+  exception is `sign_order`, for a halt that must not wait for the newest trust document.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
@@ -15,13 +16,12 @@ from sidecar import signer
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.core import canonical, envelope
 from sidecar.core.decision import partial_halts
-from sidecar.core.envelope import PublicKey
+from sidecar.core.envelope import SIGNATURES_MAX, PublicKey
 from sidecar.core.follower import epoch_demands
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.objects import epoch, halt
 from sidecar.core.objects import trust as trust_document
-from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import LogHead, Role, Trust, TrustRef
@@ -130,49 +130,41 @@ def make_epoch(
     Raises:
         CeremonyError: there are too few keys, or sidecars would not accept the epoch.
     """
-    check_keys(trust, (Role.EPOCH,), keys, "an epoch")
+    keys = select_keys(trust, (Role.EPOCH,), keys, "an epoch", now)
+    raw = signer.sign(epoch.PAYLOAD_TYPE, draft_epoch(plan, trust, prev, now), *keys)
     try:
-        body = epoch.encode_statement(_predicate(plan, trust, prev, now))
-        raw = signer.sign(epoch.PAYLOAD_TYPE, body, *keys)
-        signed_epoch = open_epoch(raw, trust, now)
-        _check_demands(plan, signed_epoch, trust, now)
+        return open_epoch(raw, trust, now), raw
     except ProtocolError as error:
         raise CeremonyError(f"this epoch would not be accepted: {error}") from None
-    return signed_epoch, raw
 
 
-def _check_demands(plan: EpochPlan, signed_epoch: Epoch, trust: Trust, now: WallMs) -> None:
+def draft_epoch(plan: EpochPlan, trust: Trust, prev: Epoch | None, now: WallMs) -> bytes:
+    """Return the bytes to sign for the epoch that follows `prev`.
+
+    Raises:
+        CeremonyError: sidecars would not accept the epoch, whoever signs it.
+    """
+    try:
+        body = epoch.encode_statement(_predicate(plan, trust, prev, now))
+        predicate = canonical.load(body, epoch.Statement, epoch.MAX_BYTES).predicate
+        _check_demands(plan, Epoch(canonical.digest(body), predicate), trust, now)
+    except ProtocolError as error:
+        raise CeremonyError(f"this epoch would not be accepted: {error}") from None
+    return body
+
+
+def _check_demands(plan: EpochPlan, drafted: Epoch, trust: Trust, now: WallMs) -> None:
     """Check that a deployment can meet the requirements of profile and policy."""
     profile, compiled_policy = plan.compiled_profile, policy.parse(plan.policy)
-    epoch_demands.check_audit(signed_epoch, profile, trust, Now(BootNs(0), now))
+    epoch_demands.check_audit(drafted, profile, trust, Now(BootNs(0), now))
     epoch_demands.check_peers(profile, compiled_policy, trust, trust.body.quorum.n)
     if (
-        partial_halts.check_route_table(signed_epoch, compiled_policy, routes.parse(plan.routes))
+        partial_halts.check_route_table(drafted, compiled_policy, routes.parse(plan.routes))
         is not None
     ):
         raise CeremonyError(
             "an epoch for tenants, or a policy for some of them or for some models, needs a route "
             "table with attributes.tenant or attributes.model"
-        )
-
-
-def check_beat_interval(plan: EpochPlan, beats: Iterable[Beat]) -> None:
-    """Check that the authorities sign beats as often as the profile assumes.
-
-    Args:
-        plan: The content of the next epoch.
-        beats: The current beats on the peers; empty before an authority runs.
-
-    Raises:
-        CeremonyError: an authority signs beats less often.
-    """
-    profile = plan.compiled_profile
-    slowest_ms = max((beat.body.interval_ms for beat in beats), default=0)
-    if profile.interval_ms is not None and slowest_ms > profile.interval_ms:
-        raise CeremonyError(
-            f"an authority signs a beat every {slowest_ms} ms, but profile {profile.name} assumes "
-            f"{profile.interval_ms} ms: leases would end without a fault; change beat.interval of "
-            "every authority first"
         )
 
 
@@ -206,32 +198,6 @@ def list_removals(
     except ProtocolError as error:
         raise CeremonyError(f"policy or routes do not compile: {error}") from None
     return find_removals(before, after)
-
-
-def check_removals(plan: EpochPlan, prev: Epoch, blobs: tuple[bytes | None, bytes | None]) -> None:
-    """Check that `removes` lists exactly what `prev` lists and the plan does not.
-
-    Args:
-        plan: The content of the next epoch.
-        prev: The previous epoch.
-        blobs: Policy and route table of `prev`; None for what no peer has.
-
-    Raises:
-        CeremonyError: a removed name is missing in `removes`, or a listed name is not removed.
-    """
-    gone = set(list_removals(plan, prev, blobs))
-    silent, kept = sorted(gone - set(plan.removes)), sorted(set(plan.removes) - gone)
-    if silent:
-        options = " ".join(f"--remove {name}" for name in silent)
-        raise CeremonyError(
-            f"epoch {prev.seq} lists {', '.join(silent)}, which this epoch does not; if you intend "
-            f"the removal, add {options}"
-        )
-    if kept:
-        raise CeremonyError(
-            f"--remove {kept[0]}: this name is not removed, because epoch {prev.seq} does not "
-            "list it or the new epoch still does"
-        )
 
 
 def open_epoch(raw: bytes, trust: Trust, now: WallMs) -> Epoch:
@@ -299,7 +265,18 @@ def make_order(
     what, roles = (
         ("a halt", halt.HALT_ROLES) if request.clears is None else ("a clear", halt.CLEAR_ROLES)
     )
-    check_keys(trust, roles, keys, what)
+    keys = select_keys(trust, roles, keys, what, now)
+    try:
+        return halt.open_order(sign_order(trust, order_id, request, keys, now).raw, trust, now)
+    except ProtocolError as error:
+        raise CeremonyError(f"this order would not be accepted: {error}") from None
+
+
+def sign_order(
+    trust: Trust, order_id: str, request: OrderRequest, keys: Sequence[Signer], now: WallMs
+) -> Order:
+    """Like `make_order`, but all keys sign unchecked, because `trust` may be out of date."""
+    keys = sorted(keys, key=lambda key: key.key_id not in trust.keys[Role.HALT])[:SIGNATURES_MAX]
     body = halt.OrderBody(
         type=halt.TYPE,
         domain=trust.domain,
@@ -316,9 +293,26 @@ def make_order(
     )
     try:
         raw = signer.sign(halt.PAYLOAD_TYPE, canonical.dump(body), *keys)
-        return halt.open_order(raw, trust, now)
+        return halt.parse_unverified(raw)
     except ProtocolError as error:
         raise CeremonyError(f"this order would not be accepted: {error}") from None
+
+
+def select_keys(
+    trust: Trust, roles: tuple[Role, ...], keys: Sequence[Signer], purpose: str, now: WallMs
+) -> list[Signer]:
+    """Return all keys that count. With more than the threshold, an object survives a revocation.
+
+    Raises:
+        CeremonyError: they meet the threshold of none of the roles.
+    """
+    check_keys(trust, roles, keys, purpose)
+    usable = {key_id for role in roles for key_id in trust.usable_keys(role, now)}
+    selected = [key for key in keys if key.key_id in usable][:SIGNATURES_MAX]
+    check_keys(
+        trust, roles, selected, f"by the clock of this machine, a key has expired: {purpose}"
+    )
+    return selected
 
 
 def check_keys(trust: Trust, roles: tuple[Role, ...], keys: Sequence[Signer], purpose: str) -> None:
@@ -339,11 +333,11 @@ def check_keys(trust: Trust, roles: tuple[Role, ...], keys: Sequence[Signer], pu
         return
     with_role = {key_id for candidate in roles for key_id in trust.keys[candidate]}
     unusable = [key.key_id[:16] for key in keys if key.key_id not in with_role]
-    hint = f"; key {', '.join(unusable)} has no such role" if unusable else ""
+    hint = f"; key {', '.join(unusable)} has no such role in trust version {trust.version}"
     need = trust.role_keys(role).threshold
     raise CeremonyError(
         f"{purpose} needs {need} key{'s' * (need > 1)} of role {role.value}, {count} given: "
-        f"{missing} more --key{hint}"
+        f"{missing} more --key{hint if unusable else ''}"
     )
 
 

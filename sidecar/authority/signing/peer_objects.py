@@ -15,6 +15,7 @@ Rules:
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_failures
@@ -33,8 +34,8 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.core.rules import routes
-from sidecar.core.rules.routes import RouteTable
+
+P = TypeVar("P", bound=PeerLike)
 
 READ_MAX_BYTES = 4 * 1024 * 1024
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
@@ -65,25 +66,27 @@ class PeerState:
     notes: tuple[str, ...] = ()
 
 
-async def find_newest_trust(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> Trust:
+async def find_newest_trust(
+    peers: Sequence[PeerLike], trust: Trust, now: WallMs, required: int = 0
+) -> Trust:
     """Return the newest trust document that follows `trust` on any peer.
 
     Args:
         peers: The peers to read.
         trust: The trust document to start from.
         now: Wall clock.
+        required: Number of peers that must answer.
 
     Raises:
+        TooFewPeersError: fewer peers answered.
         CeremonyError: two documents with the same number follow one document.
     """
     for _ in range(DOCUMENTS_MAX):
         key = redis_keys.trust_key(trust.domain, trust.version + 1)
-        answers, _ = await _read(peers, (key,), ())
-        envelopes = {raw for reply in answers.values() for raw in reply.get(key, ())}
+        envelopes, results = await read_unverified(peers, (key,))
+        peers = answering(peers, results, required)
         found_next = [
-            successor
-            for raw in sorted(envelopes)
-            if (successor := _open_successor(trust, raw, now))
+            successor for raw in envelopes if (successor := _open_successor(trust, raw, now))
         ]
         following = {successor.sha256: successor for successor in found_next}
         if len(following) > 1:
@@ -105,7 +108,7 @@ def _open_successor(trust: Trust, raw: bytes, now: WallMs) -> Trust | None:
 
 
 async def read_state(
-    peers: Sequence[PeerLike], trust: Trust, now: WallMs, required: int
+    peers: Sequence[PeerLike], trust: Trust, now: WallMs, required: int, *, orders: bool = True
 ) -> PeerState:
     """Read and verify the newest epoch and all orders on the peers.
 
@@ -114,17 +117,15 @@ async def read_state(
         trust: The trust document in force.
         now: Wall clock.
         required: Number of peers that must answer.
+        orders: Whether to read the orders. Verifying hundreds of them would delay a halt.
 
     Raises:
         TooFewPeersError: fewer peers answered.
         CeremonyError: two valid epochs have the same number.
     """
     head_key, halts_key = redis_keys.head_key(trust.domain), redis_keys.halts_key(trust.domain)
-    answers, results = await _read(peers, (head_key,), (halts_key,))
-    if len(answers) < required:
-        raise TooFewPeersError(
-            f"{len(answers)} of {required} needed peers answered {explain_failures(results)}"
-        )
+    answers, results = await _read(peers, (head_key,), (halts_key,) if orders else ())
+    peers = answering(peers, results, required)
     notes: list[str] = []
     digests = {
         raw.decode("ascii", "replace") for reply in answers.values() for raw in reply[head_key]
@@ -132,42 +133,13 @@ async def read_state(
     floor = trust.body.floors.epoch
     if floor is not None:
         digests.add(floor.sha256)
-    epochs = await _read_epochs(answering(peers, results), trust, now, sorted(digests), notes)
+    epochs = await _read_epochs(peers, trust, now, sorted(digests), notes)
     newest, raw = _newest(epochs)
     return PeerState(newest, raw, _merge_orders(answers, trust, now), results, tuple(notes))
 
 
-async def read_orders(
-    peers: Sequence[PeerLike], trust: Trust, now: WallMs
-) -> tuple[OrderSet, Mapping[str, str]]:
-    """Read and verify the halts and clears on the peers.
-
-    Args:
-        peers: The peers to read.
-        trust: The trust document in force.
-        now: Wall clock.
-
-    Returns:
-        The orders of all peers, and peer -> `ok`, or why it did not answer.
-    """
-    answers, results = await _read(peers, (), (redis_keys.halts_key(trust.domain),))
-    return _merge_orders(answers, trust, now), results
-
-
-async def read_route_table(
-    peers: Sequence[PeerLike], trust: Trust, epoch: Epoch
-) -> RouteTable | None:
-    """Return the route table of an epoch, or None if no peer that answers has it."""
-    sha256 = epoch.predicate.routes.sha256
-    raw = (await read_blobs(peers, trust, (sha256,))).get(sha256)
-    try:
-        return None if raw is None else routes.parse(raw)
-    except ProtocolError:
-        return None
-
-
 async def read_history(
-    peers: Sequence[PeerLike], trust: Trust, newest: Epoch, now: WallMs, limit: int
+    peers: Sequence[PeerLike], trust: Trust, newest: Epoch, limit: int
 ) -> list[Epoch]:
     """Return the epochs from `newest` back to the oldest that the peers have, newest first.
 
@@ -175,15 +147,17 @@ async def read_history(
         peers: The peers to read.
         trust: The trust document in force.
         newest: The epoch to start from.
-        now: Wall clock.
         limit: Maximum number of epochs.
     """
     chain = [newest]
     while chain[-1].predicate.prev_sha256 is not None and len(chain) < min(limit, HISTORY_MAX):
-        previous = await _read_epochs(peers, trust, now, [chain[-1].predicate.prev_sha256], [])
-        if not previous or previous[0][0].seq != chain[-1].seq - 1:
+        sha256 = chain[-1].predicate.prev_sha256
+        raws, results = await read_unverified(peers, (redis_keys.epoch_key(trust.domain, sha256),))
+        peers = answering(peers, results)
+        previous = next((epoch for raw in raws if (epoch := _open_linked(raw, sha256))), None)
+        if previous is None or previous.seq != chain[-1].seq - 1:
             break
-        chain.append(previous[0][0])
+        chain.append(previous)
     return chain
 
 
@@ -302,9 +276,17 @@ def order_commands(trust: Trust, order: Order) -> list[WriteCommand]:
     ]
 
 
-def answering(peers: Sequence[PeerLike], results: Mapping[str, str]) -> list[PeerLike]:
-    """Return the peers that answered, so that further reads don't wait for the others again."""
-    return [peer for peer in peers if results.get(peer.id) == OK]
+def answering(peers: Sequence[P], results: Mapping[str, str], required: int = 0) -> list[P]:
+    """Return the peers that answered, so that further reads don't wait for the others again.
+
+    Raises:
+        TooFewPeersError: there are fewer than `required`.
+    """
+    found = [peer for peer in peers if results.get(peer.id) == OK]
+    if len(found) < required:
+        why = explain_failures(results)
+        raise TooFewPeersError(f"{len(found)} of {required} needed peers answered {why}")
+    return found
 
 
 async def read_unverified(
@@ -354,6 +336,17 @@ def _open_epoch(raw: bytes, sha256: str, trust: Trust, now: WallMs) -> tuple[Epo
     except ProtocolError:
         return None
     return (epoch, raw) if epoch.sha256 == sha256 else None
+
+
+def _open_linked(raw: bytes, sha256: str) -> Epoch | None:
+    # The digest in the verified successor proves the content, even if the keys were replaced since.
+    try:
+        sealed = envelope.parse(raw, epochs.MAX_BYTES)
+        if canonical.digest(sealed.unverified_payload) != sha256:
+            return None
+        return Epoch(sha256, epochs.parse_unverified(raw), sealed)
+    except ProtocolError:
+        return None
 
 
 def _newest(epochs: Sequence[tuple[Epoch, bytes]]) -> tuple[Epoch | None, bytes]:

@@ -1,23 +1,25 @@
 """`epochgate epoch`: issue, show, verify and list epochs."""
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 import msgspec
 from click.core import ParameterSource
 
-from sidecar import clock
+from sidecar import clock, saved_text
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import PeerState
-from sidecar.cli.epoch.issuance import IssueOptions, NewestEpoch, issue_epoch, issue_options
+from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
+from sidecar.cli.epoch.newest import NewestEpoch, read_newest_state
 from sidecar.cli.epoch.renew import renew
 from sidecar.cli.epoch.rollback import rollback
-from sidecar.cli.options.common_options import DURATION, FILE, output_option
+from sidecar.cli.fleet_status import other_deployment
+from sidecar.cli.options.common_options import DURATION, FILE, Word, output_option
 from sidecar.cli.options.digest_options import (
     merge_runtime,
     runtime_options,
@@ -41,12 +43,12 @@ from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time
-from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.epoch import Epoch, parse_unverified
+from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.profile import BASELINE
+from sidecar.file_kind import FileKind, mismatch
 from sidecar.sync.redis_client import Peer
-
-T = TypeVar("T")
 
 ISSUE_EXAMPLE = """\b
 Examples:
@@ -110,7 +112,7 @@ def epoch() -> None:
 @click.option("--not-after", "life_ms", type=DURATION,
               show_default="lifetime of the newest epoch; 365d for the first",
               help="Time until the epoch expires, such as 24h or 30d.")  # fmt: skip
-@click.option("--activation", type=click.Choice(["lease", "immediate"]), default="lease",
+@click.option("--activation", type=Word(["lease", "immediate"]), default="lease",
               show_default=True,
               help="How sidecars change to the new epoch. With `lease`, a sidecar may use the "
                    "previous epoch until its current lease expires. With `immediate`, each sidecar "
@@ -144,7 +146,7 @@ def epoch() -> None:
                    "route:NAME, service:NAME or policy:NAME. Can be repeated.")  # fmt: skip
 @click.option("--tenant", "tenants", multiple=True, show_default="all tenants",
               help="Tenant that the epoch applies to. Can be repeated.")  # fmt: skip
-@click.option("--enforcement", type=click.Choice(["enforce", "observe"]), default="enforce",
+@click.option("--enforcement", type=Word(["enforce", "observe"]), default="enforce",
               show_default=True,
               help="Whether sidecars enforce the policy. With `observe`, sidecars also forward "
                    "requests that the policy denies, and only record the reason.")  # fmt: skip
@@ -170,6 +172,9 @@ def issue(
     epoch. Before signing, the command prints the differences between the newest epoch and the next
     one, and warns if the next one is less restrictive. If the next epoch removes a route, a service
     or a policy, confirm the removal with --remove.
+
+    The command also names the reporting instances that would deny requests under the next epoch. If
+    there are any, it asks for confirmation on a terminal.
 
     The next epoch takes effect as soon as a running authority includes it in its heartbeats. Use
     --watch to wait until the sidecars have adopted the epoch.
@@ -239,13 +244,15 @@ def _given_options() -> frozenset[str]:
 @output_option
 def show(*, options: PeerOptions, file: Path | None, output: str) -> None:
     """Show the newest epoch on the peers, or the epoch in FILE."""
-    if file is not None:
-        _print_epoch(_read_epoch(file, options.trust_file), output)
-        return
-    state = _read_peers(options.resolve())
-    for note in state.notes:
-        console.print_text(f"note: {note}", err=True)
-    _print_epoch(_newest_epoch(state), output)
+    if file is None:
+        shown = _read_peers(options.resolve(), 1)[0]
+    elif options.trust_file is not None:
+        shown = _read_epoch(file, load_trust(options.trust_file))
+    elif options.config is not None:
+        shown = _read_epoch(file, options.resolve().trust)
+    else:
+        raise CliError("no trust document specified; use --trust trust.json", console.USAGE)
+    _print_epoch(shown, output)
 
 
 @epoch.command(epilog=VERIFY_EXAMPLE)
@@ -258,7 +265,7 @@ def verify(*, trust_file: Path, file: Path, output: str) -> None:
 
     Exit status 80: the epoch is not valid.
     """
-    parsed = _read_epoch(file, trust_file)
+    parsed = _read_epoch(file, load_trust(trust_file))
     if output == "json":
         console.print_json({"verified": True, "epoch": parsed.seq, "sha256": parsed.sha256})
     else:
@@ -272,15 +279,7 @@ def verify(*, trust_file: Path, file: Path, output: str) -> None:
 @output_option
 def history(*, options: PeerOptions, limit: int, output: str) -> None:
     """Verify the epochs on the peers and list them, newest first."""
-    target = options.resolve()
-
-    async def job(connected: Sequence[Peer]) -> list[Epoch]:
-        now = clock.now().wall
-        trust = await peer_objects.find_newest_trust(connected, target.trust, now)
-        state = await peer_objects.read_state(connected, trust, now, trust.body.quorum.r)
-        return await peer_objects.read_history(connected, trust, _newest_epoch(state), now, limit)
-
-    chain = _run_job(target, job)
+    chain = _read_peers(options.resolve(), limit)
     if output == "json":
         console.print_json([_epoch_json(entry) for entry in chain])
         return
@@ -288,44 +287,44 @@ def history(*, options: PeerOptions, limit: int, output: str) -> None:
     console.table(headers, [_row(entry) for entry in chain])
 
 
-def _run_job(target: PeerTarget, job: Callable[[Sequence[Peer]], Awaitable[T]]) -> T:
+def _read_peers(target: PeerTarget, limit: int) -> list[Epoch]:
     try:
-        return target.run(job)
+        return target.run(lambda peers: _read_chain(peers, target.trust, limit))
     except CeremonyError as error:
         raise CliError(f"epoch: {error}", console.BAD_DATA) from None
 
 
-def _read_peers(target: PeerTarget) -> PeerState:
-    async def job(connected: Sequence[Peer]) -> PeerState:
-        now = clock.now().wall
-        trust = await peer_objects.find_newest_trust(connected, target.trust, now)
-        return await peer_objects.read_state(connected, trust, now, trust.body.quorum.r)
-
-    return _run_job(target, job)
-
-
-def _newest_epoch(state: PeerState) -> Epoch:
+async def _read_chain(peers: Sequence[Peer], pinned: Trust, limit: int) -> list[Epoch]:
+    peers, trust, state = await read_newest_state(peers, pinned)
+    if state.newest is None and (
+        other := await other_deployment.find_other_deployment(peers, trust)
+    ):
+        raise CeremonyError(f"{other.text}; {other_deployment.NEXT_STEP}")
+    for note in state.notes:
+        console.print_text(f"note: {note}", err=True)
     if state.newest is None:
-        raise CliError(
-            "epoch: the peers have none; issue the first: epochgate epoch issue --help",
-            console.BAD_DATA,
+        domains = await other_deployment.describe_other_domains(peers, trust.domain)
+        raise CeremonyError(
+            f"the peers have none ({domains or f'domain {trust.domain}'}); issue the first: "
+            "epochgate epoch issue --help"
         )
-    return state.newest
+    return await peer_objects.read_history(peers, trust, state.newest, limit)
 
 
-def _read_epoch(file: Path, trust_file: Path | None) -> Epoch:
-    if trust_file is None:
-        raise CliError("no trust document specified; use --trust trust.json", console.USAGE)
-    trust = load_trust(trust_file)
+def _read_epoch(file: Path, trust: Trust) -> Epoch:
+    raw = saved_text.compact_json(file.read_bytes())
     try:
-        return object_signer.open_epoch(
-            file.read_bytes().removesuffix(b"\n"), trust, clock.now().wall
-        )
+        return object_signer.open_epoch(raw, trust, clock.now().wall)
     except ProtocolError as error:
-        raise CliError(
-            f"epoch: {file}: {error}; see: epochgate explain {error.reason.code}",
-            console.VERIFICATION_FAILED,
-        ) from None
+        hint = f"see: epochgate explain {error.reason.code}"
+        with suppress(ProtocolError):
+            if (named := parse_unverified(raw).trust).sha256 != trust.sha256:
+                hint = (
+                    f"the epoch names trust version {named.version} ({named.sha256[:16]}), but "
+                    f"--trust is version {trust.version} ({trust.sha256[:16]}); {hint}"
+                )
+        problem = mismatch(file, FileKind.EPOCH) or f"{error}; {hint}"
+        raise CliError(f"epoch: {file}: {problem}", console.VERIFICATION_FAILED) from None
 
 
 def _epoch_json(issued: Epoch) -> dict[str, object]:

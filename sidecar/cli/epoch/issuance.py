@@ -1,9 +1,11 @@
-"""Sign the next epoch, publish it and wait for the fleet, for `epoch issue` and `epoch rollback`.
+"""Sign the next epoch, publish it and wait for the fleet: `issue`, `renew` and `rollback`.
 
 * The newest epoch is read and verified first. The differences are printed before the next one is
   signed, with a warning if it is less restrictive.
 * A new policy or route table is refused if it has a rule that no request can match. For one that
   was signed before, the command only prints a warning, because sidecars already serve it.
+* If reporting instances would deny requests, the command asks on a terminal. The newest epoch is
+  read again after the answer, because a second epoch with one number would quarantine the fleet.
 * `--dry-run` needs no key, signs nothing and writes nothing.
 """
 
@@ -15,11 +17,15 @@ from pathlib import Path
 import click
 
 from sidecar import clock
-from sidecar.authority.signing import epoch_diff, object_signer, peer_objects
+from sidecar.authority.signing import epoch_checks, epoch_diff, object_signer, peer_objects
 from sidecar.authority.signing.epoch_diff import Change
-from sidecar.authority.signing.epoch_plan import FIRST_LIFE_MS, EpochPlan
+from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.cli.fleet_status import convergence
+from sidecar.authority.signing.peer_failures import advise
+from sidecar.cli.epoch import dates, next_steps
+from sidecar.cli.epoch.newest import NewestEpoch, read_newest, read_newest_state
+from sidecar.cli.fleet_status import clock_check, convergence, other_deployment
+from sidecar.cli.fleet_status.preview import Preview, print_preview, read_preview
 from sidecar.cli.manifests import unmatchable_rules
 from sidecar.cli.options.common_options import DURATION, FILE, output_option
 from sidecar.cli.options.peer_options import (
@@ -29,13 +35,13 @@ from sidecar.cli.options.peer_options import (
     peer_options,
     show_acks,
 )
-from sidecar.cli.output import console
+from sidecar.cli.output import console, questions
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core import canonical
-from sidecar.core.instant import WallMs
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.objects.trust import Trust
+from sidecar.core.objects.trust import Role, Trust
+from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
 
@@ -51,6 +57,8 @@ class IssueOptions:
         dry_run: Whether to print only what would change.
         watch: Whether to wait until the fleet serves under the epoch.
         timeout_ms: How long to wait.
+        yes: Whether to sign without a question.
+        force: Whether to sign in spite of a doubtful clock or another deployment.
     """
 
     target: PeerTarget
@@ -60,63 +68,8 @@ class IssueOptions:
     dry_run: bool
     watch: bool
     timeout_ms: int
-
-
-@dataclass(frozen=True, slots=True)
-class NewestEpoch:
-    """The newest epoch on the peers, which the next one follows.
-
-    Attributes:
-        peers: Connections to the peers.
-        trust: The trust document in force.
-        epoch: The newest epoch, or None.
-        blobs: Its policy and its route table; None for an object that no peer has.
-        profile: Its profile; None for the built-in profile or if there is no epoch.
-        now: The wall clock.
-    """
-
-    peers: Sequence[Peer]
-    trust: Trust
-    epoch: Epoch | None
-    blobs: tuple[bytes | None, bytes | None]
-    profile: bytes | None
-    now: WallMs
-
-    def next_life_ms(self, given_ms: int | None) -> int:
-        """Return the lifetime of the next epoch: the given one, or that of this epoch."""
-        if given_ms is not None:
-            return given_ms
-        if self.epoch is None:
-            return FIRST_LIFE_MS
-        return self.epoch.predicate.not_after - self.epoch.predicate.issued_at
-
-    @property
-    def digests(self) -> tuple[str | None, str | None]:
-        """Return the digests of its policy and its route table, or None twice without an epoch."""
-        if self.epoch is None:
-            return None, None
-        return self.epoch.predicate.policy.sha256, self.epoch.predicate.routes.sha256
-
-    @property
-    def plan(self) -> EpochPlan | None:
-        """Return the settings of the newest epoch, or None if there is none.
-
-        Raises:
-            CeremonyError: no peer has its policy or its route table.
-        """
-        if self.epoch is None:
-            return None
-        policy, routes = self.blobs
-        if policy is None or routes is None:
-            name, ref = ("policy", self.epoch.predicate.policy.sha256)
-            if policy is not None:
-                name, ref = ("routes", self.epoch.predicate.routes.sha256)
-            raise CeremonyError(
-                f"no peer has the {name} of epoch {self.epoch.seq} ({ref}), so the changes are "
-                "unknown; publish the file again (epochgate policy publish FILE), or start an "
-                "authority, which does it"
-            )
-        return epoch_diff.plan_from_epoch(self.epoch.predicate, policy, routes, self.profile)
+    yes: bool
+    force: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +78,19 @@ class _Issued:
     raw: bytes
     needed: int  # peers that must store the epoch
     results: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class _Prepared:
+    before: NewestEpoch
+    plan: EpochPlan
     changes: Sequence[Change]
+    preview: Preview
+    warnings: Sequence[str]
+    replaces_other: bool  # whether the peers hold the epoch of another deployment
+
+    def as_json(self) -> dict[str, object]:
+        return {"changes": _changes_json(self.changes), "fleet": self.preview.as_json()}
 
 
 Planner = Callable[[NewestEpoch], Awaitable[EpochPlan]]
@@ -148,6 +113,10 @@ def issue_options(command: Callable[..., None]) -> Callable[..., None]:
     @click.option("--timeout", "timeout_ms", default="60s", show_default=True, type=DURATION,
                   help="Maximum time that --watch waits, such as 60s. After this time, the command "
                        "exits with status 124.")  # fmt: skip
+    @questions.YES
+    @click.option("--force", is_flag=True,
+                  help="Sign even if the clock of this machine seems wrong, or if another "
+                       "deployment uses this domain name on the peers.")  # fmt: skip
     @output_option
     @functools.wraps(command)
     def resolved(
@@ -159,12 +128,15 @@ def issue_options(command: Callable[..., None]) -> Callable[..., None]:
         watch: bool,
         timeout_ms: int,
         output: str,
+        yes: bool,
+        force: bool,
         **rest: object,
     ) -> None:
         if not keys and not dry_run:
             raise click.UsageError("Missing option '--key'")
         target = options.resolve()
-        command(options=IssueOptions(target, keys, out, output, dry_run, watch, timeout_ms), **rest)
+        chosen = IssueOptions(target, keys, out, output, dry_run, watch, timeout_ms, yes, force)
+        command(options=chosen, **rest)
 
     return resolved
 
@@ -184,35 +156,96 @@ def issue_epoch(
         CliError: nothing was signed, too few peers stored the epoch, or the timeout expired.
     """
     signers = load_keys(options.keys)
-
-    async def job(peers: Sequence[Peer]) -> _Issued | None:
-        before = await _find_newest(options, peers)
-        plan = await planned(before)
-        for name, raw in (("policy", plan.policy), ("routes", plan.routes)):
-            _check_rules(name, raw, signed=signed_before or canonical.digest(raw) in before.digests)
-        object_signer.check_beat_interval(
-            plan, await peer_objects.read_beats(peers, before.trust, before.now)
-        )
-        differ = _find_changes(before, plan)
-        _print_changes(options, before, differ, hint)
-        if options.dry_run:
-            return None
-        epoch, raw = object_signer.make_epoch(plan, before.trust, before.epoch, signers, before.now)
-        lines = peer_objects.epoch_commands(before.trust, epoch, raw, plan.blobs)
-        need = max(before.trust.body.quorum.w, plan.compiled_profile.write)
-        return _Issued(epoch, raw, need, await peer_objects.publish(peers, lines), differ)
-
     try:
-        done = options.target.run(job)
+        prepared = options.target.run(
+            lambda peers: _prepare(options, peers, planned, signers, signed_before=signed_before)
+        )
+        before, preview = prepared.before, prepared.preview
+        follows = None if before.epoch is None else before.epoch.seq
+        subject = f"epoch {(follows or 0) + 1}"
+        _print_changes(options, before, prepared.changes, hint)
+        for warning in prepared.warnings:
+            console.print_text(f"warning: {warning}", err=True)
+        print_preview(preview, subject, options.output)
+        if options.dry_run:
+            end = format_time(before.now + prepared.plan.life_ms)
+            if options.output == "json":
+                console.print_json({"follows": follows, "not_after": end, **prepared.as_json()})
+            else:
+                console.print_text(f"Nothing was signed; {subject} would end at {end}.", err=True)
+            return
+        if preview.denied or preview.risks:
+            questions.confirm(f"Sign {subject} anyway?", yes=options.yes)
+        done = options.target.run(lambda peers: _sign_and_publish(peers, prepared, signers))
     except CeremonyError as error:
         raise CliError(f"epoch: {error}", console.BAD_DATA) from None
-    if done is None:
-        return
-    if options.out is not None:
-        options.out.write_bytes(done.raw)
-    _print_issued(options, done)
+    try:
+        _print_issued(options, prepared, done)
+    finally:  # in this order, so that an unwritable file doesn't hide that the epoch is published
+        if options.out is not None:
+            options.out.write_bytes(done.raw)
     if options.watch:
         convergence.watch_fleet(options.target, done.epoch, options.timeout_ms, options.output)
+
+
+async def _prepare(
+    options: IssueOptions, peers: Sequence[Peer], planned: Planner, signers: Sequence[Signer],
+    *, signed_before: bool,
+) -> _Prepared:  # fmt: skip
+    peers, trust, state = await read_newest_state(peers, options.target.trust)
+    reading = await clock_check.measure_clock(peers, trust)
+    warnings = []
+    if problem := dates.clock_problem(reading, trust, state.newest):
+        if not options.force:
+            raise CeremonyError(f"{problem}; set the clock, or use --force if it is right")
+        warnings.append(problem)
+        reading = clock_check.ClockReading(reading.local, reading.local)
+    other = None if state.newest else await other_deployment.find_other_deployment(peers, trust)
+    if other is not None:
+        if other.is_running and not options.force:
+            raise CeremonyError(f"{other.text}; {other_deployment.NEXT_STEP}")
+        warnings.append(f"{other.text}; {other_deployment.NEXT_STEP}")
+    if not state.newest and (
+        domains := await other_deployment.describe_other_domains(peers, trust.domain)
+    ):
+        warnings.append(f"{domains}, whose authorities and sidecars ignore this epoch")
+    before = await read_newest(peers, trust, state)
+    plan = await planned(before)
+    for name, raw in (("policy", plan.policy), ("routes", plan.routes)):
+        _check_rules(name, raw, signed=signed_before or canonical.digest(raw) in before.digests)
+    beats = await peer_objects.read_beats(peers, trust, reading.fleet)
+    epoch_checks.check_beat_interval(plan, beats)
+    changes = _find_changes(before, plan)
+    dates.check_end(reading, plan.life_ms)
+    key_ids: list[str] = []
+    if not options.dry_run:
+        keys = object_signer.select_keys(trust, (Role.EPOCH,), signers, "an epoch", before.now)
+        key_ids = [key.key_id for key in keys]
+    object_signer.draft_epoch(plan, trust, before.epoch, before.now)
+    warnings += dates.date_warnings(reading, trust, plan.life_ms, key_ids)
+    if state.orders.active:
+        warnings.append("a new epoch does not end the halts in force; see: epochgate halts")
+    preview = await read_preview(peers, trust, before.plan, plan, reading.fleet)
+    return _Prepared(before, plan, changes, preview, warnings, other is not None)
+
+
+async def _sign_and_publish(
+    peers: Sequence[Peer], prepared: _Prepared, signers: Sequence[Signer]
+) -> _Issued:
+    before, plan = prepared.before, prepared.plan
+    answered = {peer.id for peer in before.peers}
+    _, trust, state = await read_newest_state(
+        [peer for peer in peers if peer.id in answered], before.trust
+    )
+    if (trust.sha256, state.newest) != (before.trust.sha256, before.epoch):
+        raise CeremonyError(
+            "another epoch or trust document was published in the meantime, so nothing was "
+            "signed; run the command again"
+        )
+    epoch, raw = object_signer.make_epoch(plan, trust, before.epoch, signers, clock.now().wall)
+    lines = peer_objects.epoch_commands(trust, epoch, raw, plan.blobs)
+    need = max(before.trust.body.quorum.w, plan.compiled_profile.write)
+    return _Issued(epoch, raw, need, await peer_objects.publish(peers, lines))
 
 
 def _check_rules(name: str, raw: bytes, *, signed: bool) -> None:
@@ -227,26 +260,10 @@ def _check_rules(name: str, raw: bytes, *, signed: bool) -> None:
         )
 
 
-async def _find_newest(options: IssueOptions, peers: Sequence[Peer]) -> NewestEpoch:
-    now = clock.now().wall
-    trust = await peer_objects.find_newest_trust(peers, options.target.trust, now)
-    state = await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)
-    if state.newest is None:
-        if state.notes and trust.version > 1:
-            raise CeremonyError(
-                f"{state.notes[0]} under trust version {trust.version}; a new epoch would reuse "
-                "its number, so publish a trust document with that epoch as its floor first"
-            )
-        return NewestEpoch(peers, trust, None, (None, None), None, now)
-    blobs = await peer_objects.read_policy_and_routes(peers, trust, state.newest)
-    profile = await peer_objects.read_profile(peers, trust, state.newest)
-    return NewestEpoch(peers, trust, state.newest, blobs, profile, now)
-
-
 def _find_changes(before: NewestEpoch, plan: EpochPlan) -> list[Change]:
     if before.epoch is None or before.plan is None:
         return []
-    object_signer.check_removals(plan, before.epoch, before.blobs)
+    epoch_checks.check_removals(plan, before.epoch, before.blobs)
     return epoch_diff.compare_plans(before.plan, plan)
 
 
@@ -262,8 +279,6 @@ def _print_changes(
             f"warning: less restrictive than epoch {number}: {looser}{hint}", err=True
         )
     if options.output == "json":
-        if options.dry_run:
-            console.print_json({"follows": number, "changes": _changes_json(changes)})
         return
     if not changes:
         console.print_text(f"no difference to epoch {number}", "")
@@ -288,18 +303,38 @@ def _changes_json(changes: Sequence[Change]) -> list[dict[str, object]]:
     ]
 
 
-def _print_issued(options: IssueOptions, issued: _Issued) -> None:
+def _print_issued(options: IssueOptions, prepared: _Prepared, issued: _Issued) -> None:
     epoch, needed = issued.epoch, issued.needed
     published: dict[str, object] = {
         "epoch": epoch.seq, "sha256": epoch.sha256,
         "not_after": format_time(epoch.predicate.not_after),
     }  # fmt: skip
+    advice, undo = next_steps.find_undo(prepared.before, prepared.changes)
     if options.output == "json":
-        published["changes"] = _changes_json(issued.changes)
+        published |= {**prepared.as_json(), "undo": undo}
     acks = show_acks(issued.results, needed, options.output, published, one_line=options.watch)
     if acks < needed:
         raise CliError(
             f"epoch {epoch.seq}: {acks} of {needed} needed peers stored it; a running authority "
-            "copies it to the others: check with epochgate epoch show",
+            f"copies it to the others (see: epochgate epoch show); {advise(issued.results)}",
             console.UNAVAILABLE,
+        )
+    if prepared.replaces_other:
+        _check_not_replaced(options, prepared.before.trust, issued)
+    if options.output != "json":
+        ends = next_steps.describe_end(epoch)
+        console.print_text(*ends, advice, f"  {undo}", err=True)
+
+
+def _check_not_replaced(options: IssueOptions, trust: Trust, issued: _Issued) -> None:
+    # An account that cannot list keys finds the other authority only by what this authority writes.
+    async def job(peers: Sequence[Peer]) -> str | None:
+        stored = peer_objects.answering(peers, issued.results)
+        return await other_deployment.find_replacement(stored, trust)
+
+    if text := options.target.run(job):
+        raise CliError(
+            f"epoch: a second authority is running and has replaced the new epoch: {text}; "
+            f"{other_deployment.NEXT_STEP}",
+            console.BAD_DATA,
         )

@@ -6,7 +6,8 @@ import click
 
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.cli.epoch.issuance import IssueOptions, NewestEpoch, issue_epoch, issue_options
+from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
+from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.options.common_options import DURATION
 
 EXAMPLE = """\b

@@ -12,16 +12,16 @@ from sidecar.authority.signing import epoch_diff, object_signer, peer_objects
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import HISTORY_MAX
-from sidecar.cli.epoch.issuance import IssueOptions, NewestEpoch, issue_epoch, issue_options
+from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
+from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.options.common_options import DURATION
 from sidecar.core.objects.epoch import Epoch, Predicate
 
 EXAMPLE = """\b
 Example:
-  epochgate epoch rollback --config authority.yaml --dry-run
-  epochgate epoch rollback --config authority.yaml --watch --reason "incident 7" \\
-    --key keys/epoch-1.key --key keys/epoch-2.key
   epochgate epoch rollback --config authority.yaml --to 1 --dry-run
+  epochgate epoch rollback --config authority.yaml --to 1 --watch --reason "incident 7" \\
+    --key keys/epoch-1.key --key keys/epoch-2.key
 """
 
 
@@ -69,7 +69,7 @@ async def _find_target(before: NewestEpoch, number: int | None) -> Epoch:
     if number is not None and number >= newest.seq:
         raise CeremonyError(f"--to {number}: must be less than {newest.seq}, the newest epoch")
     limit = HISTORY_MAX if number is None else newest.seq - number + 1
-    chain = await peer_objects.read_history(before.peers, before.trust, newest, before.now, limit)
+    chain = await peer_objects.read_history(before.peers, before.trust, newest, limit)
     candidates = [
         epoch for epoch in chain[1:]
         if (

@@ -60,7 +60,12 @@ async def poll_reports(watch: FleetReader, ends_s: float) -> Sequence[Member] | 
     if left_s <= 0:
         return None
     await asyncio.sleep(min(POLL_S, left_s))
-    return await watch.read(clock.now())
+    failed_before = bool(watch.failures)
+    members = await watch.read(clock.now())
+    if watch.failures and not failed_before:
+        why = explain_failures(watch.failures)
+        console.print_text(f"note: not all peers return reports {why}", err=True)
+    return members
 
 
 def report_row(member: Member) -> Row:

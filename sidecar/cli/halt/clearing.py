@@ -49,7 +49,7 @@ def clear_halt(
     trust, halt_id = found.trust, request.clears or _only_halt(found, members)
     halt = next((one for one in found.orders.active if one.body.halt_id == halt_id), None)
     try:
-        object_signer.check_keys(trust, CLEAR_ROLES, keys, "a clear")
+        object_signer.select_keys(trust, CLEAR_ROLES, keys, "a clear", clock.now().wall)
         for line in _preview(found, members, halt_id, halt):
             if output != "json" or line.startswith("warning:"):
                 console.print_text(line, err=True)
@@ -114,7 +114,7 @@ def _preview(
         else:
             yield f"The halt applied to {describe_effect(scope.kind, scope.value)}."
     elif halt_id in found.orders.cleared:
-        yield f"warning: clear: {halt_id} was cleared before"
+        yield f"{halt_id} was cleared before. Another clear changes no traffic."
     elif quarantined := _quarantined(members):
         yield f"The quarantine of {quarantined} ends if {halt_id} is the ID of its evidence."
         yield "This cannot be undone. To stop an instance again, see: epochgate halt --help"

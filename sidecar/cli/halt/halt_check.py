@@ -13,7 +13,9 @@ from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
+from sidecar.cli.halt.scope import suggest_name
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
 from sidecar.cli.output import console
@@ -61,7 +63,13 @@ def halt_check(
         watch = FleetReader(peers, target.trust.domain)
         now = clock.now()
         trust = await peer_objects.find_newest_trust(peers, target.trust, now.wall)
-        await watch.read(now)
+        services = {member.report.body.service for member in await watch.read(now)}
+        if len(watch.failures) == len(peers):
+            why = explain_failures(watch.failures)
+            raise CliError(f"halt-check: no peer answered {why}", console.UNAVAILABLE)
+        if service is not None and service not in services:
+            hint = suggest_name(service, services)
+            console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
         challenge = _fresh_challenge()
         order = object_signer.make_order(
             trust, _fresh_challenge(), _drill(challenge, service), signers, now.wall
@@ -70,7 +78,8 @@ def halt_check(
         began_s = loop.time()
         results = await peer_objects.publish(peers, peer_objects.order_commands(trust, order))
         if peer_objects.OK not in results.values():
-            raise CliError("halt-check: no peer stored the drill; start one", console.UNAVAILABLE)
+            why = explain_failures(results)
+            raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
         return await _wait_for_quotes(
             watch, challenge, service, began_s, began_s + timeout_ms / 1000
         )

@@ -1,26 +1,19 @@
-"""Scopes of halts, written as `KIND[:NAME]`: parse them, say what they stop, and check the name.
+"""Scopes of halts, written as `KIND[:NAME]`: parse them and say what they stop.
 
 A halt with a misspelled name would stop nothing. So an impossible name is refused before anything
-is signed. Whether the route table has the name is checked after the halt is published, because the
-check must not delay it.
+is signed. `known_names.py` compares a possible name with those that the fleet uses.
 """
 
 import difflib
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import get_args
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError, ScopeKind
-from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.authority.signing.object_signer import ScopeKind
 from sidecar.cli.manifests.manifest import NAME_RULE
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.core.instant import WallMs
 from sidecar.core.objects.halt import Scope
-from sidecar.core.objects.trust import Trust
-from sidecar.core.rules.routes import RouteTable
 
 KINDS: tuple[ScopeKind, ...] = get_args(ScopeKind)
 KINDS_WITHOUT_NAME = ("global", "drill")  # kinds that name no part
@@ -84,43 +77,3 @@ def suggest_name(name: str, known: Iterable[str]) -> str:
 def describe_effect(kind: ScopeKind, value: str) -> str:
     """Return what a halt with this scope stops, for people."""
     return _EFFECTS[kind].format(value)
-
-
-async def scope_warning(
-    peers: Sequence[PeerLike], trust: Trust, kind: ScopeKind, value: str, now: WallMs
-) -> str | None:
-    """Return a warning if a halt may stop other requests than intended, or None.
-
-    Args:
-        peers: The peers to read the newest epoch and its route table from.
-        trust: The trust document in force.
-        kind: The kind of the scope.
-        value: The name of the scope.
-        now: The wall clock.
-    """
-    if kind not in ("route", "model", "tenant"):
-        return None
-    unread = f"the route table cannot be read, so it is unknown whether there is a {kind} {value}"
-    try:
-        newest = (await peer_objects.read_state(peers, trust, now, 1)).newest
-    except (TooFewPeersError, CeremonyError):
-        return unread
-    table = None if newest is None else await peer_objects.read_route_table(peers, trust, newest)
-    if newest is None or table is None:
-        return unread
-    return _route_table_warning(table, newest.seq, kind, value)
-
-
-def _route_table_warning(table: RouteTable, epoch: int, kind: ScopeKind, value: str) -> str | None:
-    if kind == "route":
-        if value in table.route_names:
-            return None
-        routes = ", ".join(table.route_names) or "none"
-        return f"epoch {epoch} has no route {value}, so the halt stops nothing; routes: {routes}"
-    header = table.model_header if kind == "model" else table.tenant_header
-    if header is not None:
-        return None
-    return (
-        f"the route table of epoch {epoch} names no header for the {kind} (spec.attributes), so "
-        "the halt stops every request"
-    )

@@ -4,14 +4,20 @@ A published file takes effect only when a signed epoch names its digest. The com
 no signing key.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
 from sidecar import clock
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing.object_signer import CeremonyError, list_removals
+from sidecar.authority.signing.peer_failures import advise
+from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.cli.epoch.newest import find_newest
+from sidecar.cli.fleet_status.preview import Preview, print_preview, read_preview
 from sidecar.cli.manifests import loader, unmatchable_rules
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
@@ -19,13 +25,16 @@ from sidecar.cli.options.file_or_digest import PREFIX
 from sidecar.cli.options.peer_options import PeerOptions, peer_options, show_acks
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import format_command
 from sidecar.core import canonical
+from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.reason import ProtocolError
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
 Example:
   epochgate policy publish policy.yaml --config authority.yaml
-  epochgate policy publish policy.yaml routes.yaml --trust trust.json --peer redis://p1:6379/0
+  epochgate policy publish policy.yaml routes.yaml --config authority.yaml
 """
 OPTIONS = {loader.POLICY: "--policy", loader.ROUTES: "--routes", loader.PROFILE: "--profile"}
 
@@ -44,13 +53,15 @@ def publish(*, options: PeerOptions, files: tuple[Path, ...], output: str) -> No
     built = _build(files)
     to = options.resolve()
 
-    async def job(peers: Sequence[Peer]) -> tuple[int, dict[str, str]]:
+    async def job(peers: Sequence[Peer]) -> tuple[Trust, dict[str, str], list[str], Preview | None]:
         under = await peer_objects.find_newest_trust(peers, to.trust, clock.now().wall)
         lines = peer_objects.blob_commands(under, [raw for _, _, raw in built])
-        return under.body.quorum.w, await peer_objects.publish(peers, lines)
+        results = await peer_objects.publish(peers, lines)
+        stored, by_kind = peer_objects.answering(peers, results), {k: raw for _, k, raw in built}
+        return under, results, *await _look_ahead(stored, under, by_kind)
 
     try:
-        need, results = to.run(job)
+        trust, results, more, preview = to.run(job)
     except CeremonyError as error:
         raise CliError(f"policy publish: {error}", console.BAD_DATA) from None
     rows: list[dict[str, object]] = [
@@ -60,18 +71,46 @@ def publish(*, options: PeerOptions, files: tuple[Path, ...], output: str) -> No
     if output != "json":
         console.table(list(rows[0]), [list(row.values()) for row in rows])
         console.print_text()
+    need = trust.body.quorum.w
     acks = show_acks(results, need, output, {"published": rows} if output == "json" else {})
     if acks < need:
         raise CliError(
             f"policy publish: {acks} of {need} needed peers stored the files; run the command "
-            "again until enough do",
+            f"again until enough do; {advise(results)}",
             console.UNAVAILABLE,
         )
     if output != "json":
         console.print_text("", f"{acks} of {len(results)} peers hold it, {need} were needed. next:")
-        console.print_text(
-            f"  epochgate epoch issue {_options_for_epoch(built)} --keep --watch ..."
+        words = [*_options_for_epoch(built), *more, "--keep", "--watch"]
+        keys = ("epoch", trust.role_keys(Role.EPOCH).threshold)
+        console.print_text(f"  {format_command('epoch', 'issue', *words, keys=keys)}")
+        console.print_text("No sidecar uses the files yet, so there is nothing to undo.", err=True)
+    if preview is not None:
+        print_preview(preview, "an epoch with these files", output)
+
+
+async def _look_ahead(
+    peers: Sequence[Peer], trust: Trust, files: Mapping[str, bytes]
+) -> tuple[list[str], Preview | None]:
+    """Return the further options that an epoch with these files needs, and its effect."""
+    # This command also puts back the files of the newest epoch, which may thus be unreadable.
+    with suppress(CeremonyError, TooFewPeersError, ProtocolError):
+        before = await find_newest(peers, trust)
+        if before.epoch is None or before.plan is None:
+            missing = [
+                OPTIONS[kind] for kind in (loader.POLICY, loader.ROUTES) if kind not in files
+            ]
+            return [word for option in missing for word in (option, "FILE")], None
+        plan = replace(
+            before.plan,
+            policy=files.get(loader.POLICY, before.plan.policy),
+            routes=files.get(loader.ROUTES, before.plan.routes),
+            profile=files.get(loader.PROFILE, before.profile),
         )
+        removed = list_removals(plan, before.epoch, before.blobs)
+        preview = await read_preview(before.peers, before.trust, before.plan, plan, before.now)
+        return [word for name in removed for word in ("--remove", name)], preview
+    return [], None
 
 
 def _build(files: Sequence[Path]) -> list[tuple[Path, str, bytes]]:
@@ -89,7 +128,7 @@ def _build(files: Sequence[Path]) -> list[tuple[Path, str, bytes]]:
     return built
 
 
-def _options_for_epoch(built: Sequence[tuple[Path, str, bytes]]) -> str:
+def _options_for_epoch(built: Sequence[tuple[Path, str, bytes]]) -> list[str]:
     # An epoch names one file of each kind: the last one given.
     last = {kind: canonical.digest(raw) for _, kind, raw in built if kind in OPTIONS}
-    return " ".join(f"{OPTIONS[kind]} {PREFIX}{sha256}" for kind, sha256 in last.items())
+    return [word for kind, sha256 in last.items() for word in (OPTIONS[kind], PREFIX + sha256)]

@@ -4,7 +4,7 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing import peer_objects, peer_orders
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
 from sidecar.core import canonical
@@ -52,7 +52,7 @@ async def test_newest_verified_epoch_is_found_if_peers_differ(
     found = await peer_objects.read_state(peers, trust, NOW, 2)
     assert found.newest is not None
     assert (found.newest.seq, found.newest_raw) == (2, second)
-    chain = await peer_objects.read_history(peers, trust, found.newest, NOW, 10)
+    chain = await peer_objects.read_history(peers, trust, found.newest, 10)
     assert [one.seq for one in chain] == [2, 1]
 
 
@@ -62,9 +62,7 @@ async def test_history_ends_with_the_oldest_epoch_on_the_peers(
     first = builders.make_epoch(trust)
     second = builders.make_epoch(trust, first)
     await put(peers, trust, builders.epoch_bytes(trust, first))
-    assert [one.seq for one in await peer_objects.read_history(peers, trust, second, NOW, 10)] == [
-        2
-    ]
+    assert [one.seq for one in await peer_objects.read_history(peers, trust, second, 10)] == [2]
 
 
 async def test_too_few_answers_are_an_error_that_names_the_missing_peers(
@@ -120,21 +118,6 @@ async def test_each_peer_has_its_own_write_result(
     assert results["p1"].startswith("refused")
 
 
-async def test_the_route_table_of_an_epoch_is_found_by_its_digest(
-    peers: list[Peer], trust: Trust, valkeys: Three
-) -> None:
-    raw = builders.epoch_bytes(trust)
-    made = builders.open_epoch(raw, trust)
-    assert await peer_objects.read_route_table(peers, trust, made) is None
-    await put(peers, trust, raw)
-    key = redis_keys.blob_key("test", made.predicate.routes.sha256)
-    valkeys[0].do("SET", key, b"other bytes")
-    valkeys[1].do("DEL", key)
-    found = await peer_objects.read_route_table(peers, trust, made)
-    assert found is not None
-    assert (found.raw, found.route_names) == (builders.ROUTES, ("api",))
-
-
 async def test_blobs_are_published_and_found_by_digest(
     peers: list[Peer], trust: Trust, valkeys: Three
 ) -> None:
@@ -157,6 +140,6 @@ async def test_the_orders_of_all_peers_are_merged(
     for peer, order in zip(peers, made, strict=False):
         await peer_objects.publish([peer], peer_objects.order_commands(trust, order))
     valkeys[2].stop()
-    found, results = await peer_objects.read_orders(peers, trust, NOW)
-    assert {order.sha256 for order in found.orders} == {order.sha256 for order in made}
-    assert [result == OK for result in results.values()] == [True, True, False]
+    found = await peer_orders.read_all_orders(peers, trust, NOW)
+    assert {order.sha256 for order in found.orders.orders} == {order.sha256 for order in made}
+    assert [result == OK for result in found.results.values()] == [True, True, False]

@@ -272,23 +272,6 @@ def test_malformed_key_ids_are_refused(fleet: Fleet) -> None:
     assert fleet.run(*issue(fleet, "--instance", "pod-1")).exit_code == BAD_DATA
 
 
-def test_removals_must_be_confirmed(fleet: Fleet) -> None:
-    """A route that is missing by mistake must not cause denials."""
-    fleet.json(*issue(fleet, "--service", "chat", "--service", "vision"))
-    fewer = builders.routes_bytes().replace(b'"name":"api"', b'"name":"v1"')
-    (fleet.folder / "routes.json").write_bytes(fewer)
-    done = fleet.run(*issue(fleet, "--service", "chat"))
-    assert done.exit_code == BAD_DATA
-    assert "--remove route:api --remove service:vision" in done.output
-    named = ("--service", "chat", "--remove", "service:vision", "--remove", "route:api")
-    fleet.json(*issue(fleet, *named))
-    shown = fleet.json("epoch", "show", *fleet.peers())
-    assert (shown["seq"], shown["removes"]) == (2, ["route:api", "service:vision"])
-    done = fleet.run(*issue(fleet, "--remove", "route:gone"))
-    assert done.exit_code == BAD_DATA
-    assert "this name is not removed" in done.output
-
-
 def test_an_epoch_is_not_issued_if_the_changes_are_unknown(fleet: Fleet) -> None:
     fleet.json(*issue(fleet))
     for server in fleet.servers:

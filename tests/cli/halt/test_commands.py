@@ -145,19 +145,6 @@ def test_halt_prints_what_it_stops(fleet: Fleet) -> None:
     assert fleet.json(*stop(fleet, "--scope", "drill"))["stops"] == "nothing"
 
 
-def test_halting_an_unknown_route_prints_a_warning(fleet: Fleet) -> None:
-    """The halt is published anyway, because the next epoch may have the route."""
-    fleet.json(
-        "epoch", "issue", *fleet.peers(), *fleet.keys(Role.EPOCH, 1, 2),
-        "--policy", fleet.folder / "policy.json", "--routes", fleet.folder / "routes.json",
-    )  # fmt: skip
-    assert "warning" not in fleet.run(*stop(fleet, "--scope", "route:api")).stderr
-    result = fleet.run(*stop(fleet, "--scope", "route:apl"))
-    assert result.exit_code == 0
-    assert "warning: halt: epoch 1 has no route apl" in result.stderr
-    assert len(held(fleet, fleet.servers[0]).active) == 2
-
-
 # --- halts
 
 

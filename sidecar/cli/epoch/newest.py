@@ -1,0 +1,116 @@
+"""Read the newest epoch and its files from the peers, as the starting point of the next one."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from sidecar import clock
+from sidecar.authority.signing import epoch_diff, peer_objects
+from sidecar.authority.signing.epoch_plan import FIRST_LIFE_MS, EpochPlan
+from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing.peer_objects import PeerState
+from sidecar.core.instant import WallMs
+from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.trust import Trust
+from sidecar.core.peers import redis_keys
+from sidecar.sync.redis_client import Peer
+
+
+@dataclass(frozen=True, slots=True)
+class NewestEpoch:
+    """The newest epoch on the peers, which the next one follows.
+
+    Attributes:
+        peers: Connections to the peers that answer.
+        trust: The trust document in force.
+        epoch: The newest epoch, or None.
+        blobs: Its policy and its route table; None for an object that no peer has.
+        profile: Its profile; None for the built-in profile or if there is no epoch.
+        now: The wall clock.
+    """
+
+    peers: Sequence[Peer]
+    trust: Trust
+    epoch: Epoch | None
+    blobs: tuple[bytes | None, bytes | None]
+    profile: bytes | None
+    now: WallMs
+
+    def next_life_ms(self, given_ms: int | None) -> int:
+        """Return the lifetime of the next epoch: the given one, or that of this epoch."""
+        if given_ms is not None:
+            return given_ms
+        if self.epoch is None:
+            return FIRST_LIFE_MS
+        return self.epoch.predicate.not_after - self.epoch.predicate.issued_at
+
+    @property
+    def digests(self) -> tuple[str | None, str | None]:
+        """Return the digests of its policy and its route table, or None twice without an epoch."""
+        if self.epoch is None:
+            return None, None
+        return self.epoch.predicate.policy.sha256, self.epoch.predicate.routes.sha256
+
+    @property
+    def plan(self) -> EpochPlan | None:
+        """Return the settings of the newest epoch, or None if there is none.
+
+        Raises:
+            CeremonyError: no peer has its policy or its route table.
+        """
+        if self.epoch is None:
+            return None
+        policy, routes = self.blobs
+        if policy is None or routes is None:
+            name, ref = ("policy", self.epoch.predicate.policy.sha256)
+            if policy is not None:
+                name, ref = ("routes", self.epoch.predicate.routes.sha256)
+            raise CeremonyError(
+                f"no peer has the {name} of epoch {self.epoch.seq} ({ref}), so the changes are "
+                "unknown; publish the file again (epochgate policy publish FILE), or start an "
+                "authority, which does it"
+            )
+        return epoch_diff.plan_from_epoch(self.epoch.predicate, policy, routes, self.profile)
+
+
+async def find_newest(peers: Sequence[Peer], pinned: Trust) -> NewestEpoch:
+    """Return the newest epoch with its files, under the trust document in force."""
+    return await read_newest(*await read_newest_state(peers, pinned))
+
+
+async def read_newest_state(
+    peers: Sequence[Peer], pinned: Trust
+) -> tuple[list[Peer], Trust, PeerState]:
+    """Return the peers that answer, the trust document in force, and what the peers hold.
+
+    Raises:
+        TooFewPeersError: no read quorum answers.
+        CeremonyError: two epochs or trust documents have the same number.
+    """
+    now = clock.now().wall
+    # Each further read would wait for a silent peer again.
+    _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
+    trust = await peer_objects.find_newest_trust(
+        peer_objects.answering(peers, results), pinned, now
+    )
+    peers = peer_objects.answering(peers, results, trust.body.quorum.r)
+    state = await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)
+    return peer_objects.answering(peers, state.results), trust, state
+
+
+async def read_newest(peers: Sequence[Peer], trust: Trust, state: PeerState) -> NewestEpoch:
+    """Return the newest epoch of `state` with its files.
+
+    Raises:
+        CeremonyError: the epoch on the peers does not verify, or its profile is missing.
+    """
+    now = clock.now().wall
+    if state.newest is None:
+        if state.notes and trust.version > 1:
+            raise CeremonyError(
+                f"{state.notes[0]} under trust version {trust.version}; a new epoch would reuse "
+                "its number, so publish a trust document with that epoch as its floor first"
+            )
+        return NewestEpoch(peers, trust, None, (None, None), None, now)
+    blobs = await peer_objects.read_policy_and_routes(peers, trust, state.newest)
+    profile = await peer_objects.read_profile(peers, trust, state.newest)
+    return NewestEpoch(peers, trust, state.newest, blobs, profile, now)
