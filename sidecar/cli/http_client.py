@@ -9,6 +9,7 @@ from http.client import HTTPResponse
 from urllib.parse import urlsplit
 
 from sidecar.cli.output.console import USAGE, CliError
+from sidecar.config.traffic import Address
 
 
 def check_url(url: str) -> None:
@@ -47,6 +48,12 @@ def is_this_machine(host: str) -> bool:
     if isinstance(address, ipaddress.IPv6Address):
         address = address.ipv4_mapped or address
     return address.is_loopback or address.is_unspecified
+
+
+def local_url(listening: Address) -> str:
+    """Return the URL at which this machine reaches an address that a process listens on."""
+    host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(listening.host, listening.host)  # noqa: S104
+    return f"http://{Address(host, listening.port)}"
 
 
 def curl_command() -> str:

@@ -106,11 +106,20 @@ def merge(spec: Spec, changes: Spec) -> dict[str, Any]:
 
 def write(file: Path, kind: str, name: str, spec: Spec) -> None:
     """Write a manifest."""
+    file.write_text(manifest(kind, name, spec))
+
+
+def manifest(kind: str, name: str, spec: Spec) -> str:
+    """Return the text of a manifest."""
     document = {
         "apiVersion": API, "kind": kind, "metadata": {"name": name}, "spec": dict(spec),
     }  # fmt: skip
-    text = yaml.dump(document, Dumper=_Dumper, sort_keys=False, default_flow_style=None)
-    file.write_text(text)
+    return dump(document)
+
+
+def dump(document: Spec) -> str:
+    """Return YAML in which each innermost section has one line."""
+    return yaml.dump(document, Dumper=_Dumper, sort_keys=False, default_flow_style=None, width=160)
 
 
 class _Dumper(yaml.SafeDumper):

@@ -8,6 +8,7 @@
 * An error is one line on standard error, `error: PLACE: PROBLEM; WHAT TO DO`, and an exit code.
 """
 
+import os
 import sys
 from collections.abc import Iterable, Sequence
 from typing import IO, TYPE_CHECKING
@@ -34,6 +35,7 @@ UNVERIFIABLE = 81
 DIFFERENT = 83
 TIMED_OUT = 124  # as timeout(1)
 
+_COLORS = {"ok": "green", "warning": "yellow", "failed": "red"}
 _CLEAR_LINE = "\r\x1b[K"
 
 
@@ -64,6 +66,14 @@ def print_text(*lines: object, err: bool = False, newline: bool = True) -> None:
     """
     text = "\n".join(escape.terminal_line(str(line)) for line in lines)
     click.echo(text, nl=newline, err=err)
+
+
+def print_result(result: str, text: str) -> None:
+    """Print a line that begins with a word such as `ok` or `failed`, in color on a terminal."""
+    word = f"{escape.terminal_line(result):<7}"
+    if result in _COLORS and not os.environ.get("NO_COLOR"):
+        word = click.style(word, fg=_COLORS[result])
+    click.echo(f"{word}  {escape.terminal_line(text)}")
 
 
 def print_document(content: str | bytes, *, err: bool = False) -> None:

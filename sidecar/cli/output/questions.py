@@ -2,11 +2,15 @@
 
 import os
 import sys
+from collections.abc import Callable
+from typing import TypeVar
 
 import click
 
 from sidecar import escape
 from sidecar.cli.output.console import CliError
+
+T = TypeVar("T")
 
 YES = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 
@@ -16,6 +20,15 @@ def can_ask() -> bool:
     streams = (sys.stdin, sys.stdout, sys.stderr)
     # Some CI systems give their jobs a terminal at which nobody sits.
     return not os.environ.get("CI") and all(stream and stream.isatty() for stream in streams)
+
+
+def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
+    """Ask until `convert` accepts the answer; it refuses one by raising `click.BadParameter`."""
+    answer: T = click.prompt(
+        escape.terminal_line(question), default, value_proc=convert, show_default=bool(default),
+        err=True,
+    )  # fmt: skip
+    return answer
 
 
 def confirm(question: str, *, yes: bool) -> None:

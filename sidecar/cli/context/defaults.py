@@ -1,0 +1,172 @@
+"""Which options of which commands come from the context.
+
+The values become click's defaults, so commands need not know about contexts. A command line that
+leaves nothing to fill in does not look for a context.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+from click.core import ParameterSource
+
+from sidecar.cli.context import folder
+from sidecar.cli.context.folder import SigningRole
+from sidecar.cli.output import console
+from sidecar.cli.output.next_command import CONTEXT_KEYS, CONTEXT_OPTION
+
+if TYPE_CHECKING:
+    from sidecar.cli.context.values import Values
+
+
+@dataclass(frozen=True, slots=True)
+class Default:
+    """A value that a context gives to an option or argument that the user has left out.
+
+    Attributes:
+        option: The option, or the name of the argument.
+        value: Returns the value, or None.
+        unless: Options with which the user has chosen another source.
+        only_with: If not empty, the value is needed only together with one of these options.
+    """
+
+    option: str
+    value: Callable[["Values"], object]
+    unless: tuple[str, ...] = ()
+    only_with: tuple[str, ...] = ()
+
+    def applies(self, typed: frozenset[str]) -> bool:
+        """Return whether the value is needed, given the options that the user typed."""
+        is_wanted = not self.only_with or not typed.isdisjoint(self.only_with)
+        return is_wanted and typed.isdisjoint((self.option, *self.unless))
+
+
+def _keys(role: SigningRole, *unless: str) -> Default:
+    return Default("--key", lambda values: values.keys(role), unless)
+
+
+_AUTHORITY = Default("--config", lambda values: values.authority_file, unless=("--peer",))
+_SIDECAR = Default("--config", lambda values: values.sidecar_file, unless=("--state",))
+_TRUST = Default("--trust", lambda values: values.trust_file, unless=("--config",))
+_AUDIT = Default("folder", lambda values: values.audit_folder)
+_PEERS = (_AUTHORITY, replace(_TRUST, only_with=("--peer", "file")))
+# With --trust alone, a draft is written without the peers.
+_DRAFT = (replace(_AUTHORITY, unless=("--peer", "--trust")), _PEERS[1])
+_NEW_KEYS = Default("--out-keys", lambda values: values.new_keys_folder, only_with=("--generate",))
+_GOVERNANCE = (
+    replace(_AUTHORITY, unless=("--trust", "--dir")),
+    replace(_TRUST, only_with=("--dir",)),
+    Default("--url", lambda values: values.public_url, unless=("--dir", "--config")),
+)
+
+DEFAULTS: Mapping[str, Sequence[Default]] = {
+    "check": (*_PEERS, replace(_SIDECAR, option="--sidecar", unless=("--config", "--peer"))),
+    "status": (
+        Default("--url", lambda values: values.status_url, unless=("--fleet",)),
+        replace(_AUTHORITY, only_with=("--fleet",)),
+    ),
+    **dict.fromkeys(("halt", "halt-check"), (*_PEERS, _keys("halt"))),
+    "clear": (*_PEERS, _keys("resume")),
+    **dict.fromkeys(
+        ("epoch issue", "epoch renew", "epoch rollback"), (*_PEERS, _keys("epoch", "--dry-run"))
+    ),
+    **dict.fromkeys(
+        ("halts", "wait", "epoch show", "epoch history", "policy publish", "trust publish"), _PEERS
+    ),
+    "epoch verify": (_TRUST,),
+    **dict.fromkeys(
+        ("trust add-key", "trust revoke", "trust set", "trust set-threshold", "trust renew"), _DRAFT
+    ),
+    "trust rotate": (*_DRAFT, _NEW_KEYS),
+    "trust sign": (
+        replace(_AUTHORITY, unless=("--peer", "--previous")),
+        replace(_TRUST, option="--previous"),
+        _keys("root", "--merge"),
+    ),
+    **dict.fromkeys(("trust show", "trust export"), (replace(_TRUST, option="file"),)),
+    **dict.fromkeys(("audit query", "audit stats", "audit tail", "audit verify"), (_AUDIT,)),
+    "audit lineage": (replace(_AUDIT, option="folders"),),
+    "audit tlog-policy": (_AUDIT, _TRUST),
+    "policy replay": (replace(_AUDIT, option="--audit"),),
+    **dict.fromkeys(("governance log", "governance verify"), _GOVERNANCE),
+    **dict.fromkeys(
+        ("evidence", "measure", "intercept print", "intercept install", "intercept check"),
+        (_SIDECAR,),
+    ),
+    "up": (),  # it creates its context
+}
+
+
+def remember(running: click.Context, named: Path | None) -> None:
+    """Keep the value of --context, which may stand before or after the command."""
+    if named is not None:
+        running.meta[CONTEXT_OPTION] = named
+
+
+_OPTION = click.Option(
+    ["--context"], type=click.Path(path_type=Path), metavar="FOLDER", expose_value=False,
+    callback=lambda running, _option, named: remember(running, named),
+    help="Folder with the context, which names the peers, the trust document and the keys.  "
+         f"[default: {folder.VARIABLE}, or the nearest {folder.NAME}]",
+)  # fmt: skip
+
+
+def add_option(name: str, command: click.Command) -> None:
+    """Add --context to a command, or to the commands of a group, if they use a context."""
+    if isinstance(command, click.Group):
+        for word, inner in command.commands.items():
+            add_option(f"{name} {word}", inner)
+    elif name in DEFAULTS and _OPTION not in command.params:
+        command.params.append(_OPTION)
+
+
+def default_map(
+    root: click.Context, name: str, command: click.Command, arguments: Sequence[str]
+) -> dict[str, Any]:
+    """Return click's `default_map` for a command line, and say which context it comes from.
+
+    Args:
+        root: Click's context of the program.
+        name: The words of the command so far.
+        command: The command or group with this name.
+        arguments: The rest of the command line.
+    """
+    if isinstance(command, click.Group):
+        if not arguments or (word := arguments[0]) not in command.commands:
+            return {}
+        return {word: default_map(root, f"{name} {word}", command.commands[word], arguments[1:])}
+    if not DEFAULTS.get(name):
+        return {}
+    trial = command.make_context(name, list(arguments), root, resilient_parsing=True)
+    parameters = {option: one for one in command.get_params(trial) for option in one.opts}
+    typed = frozenset(
+        option
+        for option, one in parameters.items()
+        if trial.get_parameter_source(one.name or "") is ParameterSource.COMMANDLINE
+    )
+    needed = [default for default in DEFAULTS[name] if default.applies(typed)]
+    if "--help" in typed or not needed:
+        return {}
+    return {
+        one.name or "": [value] if _is_list(one) and not isinstance(value, list) else value
+        for option, value in _read_values(root, needed).items()
+        for one in (parameters[option],)
+    }
+
+
+def _is_list(parameter: click.Parameter) -> bool:
+    return parameter.multiple or parameter.nargs != 1
+
+
+def _read_values(root: click.Context, needed: Sequence[Default]) -> dict[str, object]:
+    found = folder.locate(root.meta.get(CONTEXT_OPTION))
+    if found is None:
+        return {}
+    from sidecar.cli.context.values import Values  # noqa: PLC0415, it takes long to import
+
+    values = Values(folder.read(found))
+    console.print_text(f"context: {found}", err=True)
+    root.meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
+    return {default.option: value for default in needed if (value := default.value(values))}

@@ -1,0 +1,111 @@
+"""The values that a context has for options: files, addresses and keys.
+
+No peer is asked for them, because silent peers must not delay a halt.
+"""
+
+import os
+from functools import cached_property
+from pathlib import Path
+
+from sidecar import saved_text, signer
+from sidecar.cli.context.folder import Context, SigningRole
+from sidecar.cli.http_client import local_url
+from sidecar.cli.output import console
+from sidecar.config import read
+from sidecar.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.core.envelope import SIGNATURES_MAX
+from sidecar.core.objects import trust
+from sidecar.core.reason import ProtocolError
+from sidecar.signer import KeyFileError
+
+
+class Values:
+    """Reads the files of a context when a value is needed. A value that it lacks is None."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._settings = context.settings
+
+    @property
+    def authority_file(self) -> Path:
+        """The configuration of an authority."""
+        return self._context.path(self._settings.authority)
+
+    @property
+    def sidecar_file(self) -> Path | None:
+        """The configuration of the sidecar."""
+        return self._context.path(self._settings.sidecar) if self._settings.sidecar else None
+
+    @property
+    def trust_file(self) -> Path:
+        """The trust document."""
+        return self._authority.trust_file
+
+    @property
+    def public_url(self) -> str | None:
+        """The URL of the authority's governance log."""
+        return None if self._authority.public is None else local_url(self._authority.public)
+
+    @property
+    def status_url(self) -> str | None:
+        """The URL of the sidecar's status port."""
+        return None if self._sidecar is None else local_url(self._sidecar.status)
+
+    @property
+    def audit_folder(self) -> Path | None:
+        """The audit log of the sidecar."""
+        return None if self._sidecar is None else self._sidecar.audit.dir
+
+    @property
+    def new_keys_folder(self) -> Path | None:
+        """The folder for keys that a rotation creates."""
+        return self._context.path(self._settings.keys) / "new" if self._settings.keys else None
+
+    def keys(self, role: SigningRole) -> list[str]:
+        """Return the values of --key for a role.
+
+        The trust document says which files have the role. A key that the document does not know
+        may be in a newer version, so it is included if its file name begins with the role.
+        """
+        if role in self._settings.signers:
+            return [
+                name if name.startswith(signer.COMMAND_PREFIX) else str(self._context.path(name))
+                for name in self._settings.signers[role]
+            ]
+        listed, known = self._key_ids(role)
+        files = [file for key_id, file in self._key_files.items() if key_id in listed]
+        files += [
+            file
+            for key_id, file in self._key_files.items()
+            if key_id not in known and file.name.startswith(role)
+        ]
+        return [str(file) for file in files[:SIGNATURES_MAX]]
+
+    def _key_ids(self, role: SigningRole) -> tuple[set[str], set[str]]:
+        """Return the keys that have the role, and all keys that the trust document names."""
+        try:
+            body = trust.parse_unverified(saved_text.compact_json(self.trust_file.read_bytes()))
+        except (OSError, ProtocolError):
+            return set(), set()  # the command verifies the document, and says what is wrong
+        revoked = {entry.keyid for entry in body.revoked}
+        return set(getattr(body.roles, role).keyids) - revoked, {*body.keys, *revoked}
+
+    @cached_property
+    def _key_files(self) -> dict[str, Path]:
+        found: dict[str, Path] = {}
+        if self._settings.keys:
+            for file in sorted(self._context.path(self._settings.keys).rglob("*.key")):
+                try:
+                    found[signer.load(file).key_id] = file
+                except KeyFileError as error:
+                    console.print_text(f"warning: a key is not used: {error}", err=True)
+        return found
+
+    @cached_property
+    def _authority(self) -> AuthorityConfig:
+        return read.read_authority(self.authority_file, os.environ, files=False).config
+
+    @cached_property
+    def _sidecar(self) -> SidecarConfig | None:
+        file = self.sidecar_file
+        return None if file is None else read.read_sidecar(file, os.environ, files=False).config
