@@ -1,0 +1,1 @@
+"""`epochgate check`: whether a deployment works, and what to do if it does not."""

@@ -1,0 +1,63 @@
+"""Everything that the checks look at."""
+
+import contextlib
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from sidecar import clock
+from sidecar.cli.check.observation import Observation, observe
+from sidecar.cli.http_client import local_url
+from sidecar.cli.options.peer_options import PeerTarget
+from sidecar.cli.output.console import CliError
+from sidecar.cli.status import fetch_state
+from sidecar.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.core.instant import WallMs
+from sidecar.core.objects.epoch import Epoch
+
+
+@dataclass(frozen=True, slots=True)
+class Files:
+    """What the options of the command name; a configuration is None if it was not given."""
+
+    target: PeerTarget
+    authority: AuthorityConfig | None = None
+    sidecar: SidecarConfig | None = None
+    sidecar_file: Path | None = None
+
+    @property
+    def configs(self) -> list[AuthorityConfig | SidecarConfig]:
+        """The configurations that were given."""
+        return [config for config in (self.authority, self.sidecar) if config is not None]
+
+
+@dataclass(frozen=True, slots=True)
+class Deployment:
+    """A deployment at one moment.
+
+    Attributes:
+        files: Its files on this machine.
+        fleet: What its peers contain.
+        local_state: What the status port of the sidecar on this machine reports, if it answers.
+        now: The wall clock of this machine.
+    """
+
+    files: Files
+    fleet: Observation
+    local_state: dict[str, Any] | None
+    now: WallMs
+
+    @property
+    def epoch(self) -> Epoch | None:
+        """The newest epoch on the peers."""
+        return None if self.fleet.state is None else self.fleet.state.newest
+
+
+def look_at(files: Files) -> Deployment:
+    """Read the peers, and the status port of the sidecar."""
+    fleet = files.target.run(lambda peers: observe(peers, files.target.trust))
+    state = None
+    if files.sidecar is not None:
+        with contextlib.suppress(CliError):
+            state = fetch_state(local_url(files.sidecar.status))
+    return Deployment(files, fleet, state if "state" in (state or ()) else None, clock.now().wall)

@@ -1,0 +1,121 @@
+"""Checks of the configurations, keys and state folders on this machine, and of what expires."""
+
+import os
+from collections.abc import Iterator
+
+from sidecar import signer
+from sidecar.audit.write import disk_usage
+from sidecar.audit.write.disk_usage import DiskUsage, Level
+from sidecar.cli.check.deployment import Deployment
+from sidecar.cli.check.finding import Finding
+from sidecar.config import check
+from sidecar.config.sections import Audit, SidecarConfig
+from sidecar.core import expiry as expiries
+from sidecar.core.objects.trust import Role
+from sidecar.signer import KeyFileError
+from sidecar.telemetry import certificates
+
+_MIB = 1024 * 1024
+AUTHORITY_FREE_BYTES = 128 * _MIB
+
+
+def configuration(deployment: Deployment) -> Iterator[Finding]:
+    """The configurations fit the trust document in force, so the processes can restart."""
+    fleet, pinned = deployment.fleet, deployment.files.target.trust
+    slowest_ms = max((one.body.interval_ms for one in fleet.authorities.values()), default=None)
+    if pinned.version < fleet.trust.version:
+        yield Finding(
+            "warning",
+            f"this machine has trust document {pinned.version}, the peers {fleet.trust.version}",
+            "Replace the file in `trust.file`, so that new processes never accept revoked keys.",
+        )
+    for config in deployment.files.configs:
+        is_sidecar = isinstance(config, SidecarConfig)
+        name = f"the configuration of the {'sidecar' if is_sidecar else 'authority'}"
+        problems = check.against_trust(config, fleet.trust, slowest_ms if is_sidecar else None)
+        for problem in problems:
+            yield Finding("failed", f"{name}: {problem}", "Correct it before the next restart.")
+        if not problems:
+            yield Finding("ok", f"{name} fits trust document {fleet.trust.version}")
+    for text in (deployment.local_state or {}).get("problems", ()):
+        yield Finding("warning", str(text), "Correct `trust.file` or `state.dir` of the sidecar.")
+    if not deployment.files.configs:
+        yield Finding("skipped", "no configuration is given", "Use --config instead of --peer.")
+
+
+def keys(deployment: Deployment) -> Iterator[Finding]:
+    """Each role has enough valid keys, and the authority's key files have their roles."""
+    trust, authority = deployment.fleet.trust, deployment.files.authority
+    problems = []
+    for role in (Role.ROOT, Role.EPOCH, Role.BEAT, Role.HALT, Role.RESUME):
+        count, needed = (
+            len(trust.usable_keys(role, deployment.now)),
+            trust.role_keys(role).threshold,
+        )
+        if count < needed:
+            problems.append(Finding(
+                "failed", f"{count} {role.value} keys are valid, but {needed} must sign",
+                f"Add keys with `epochgate trust rotate --role {role.value}`.",
+            ))  # fmt: skip
+    files = {} if authority is None else {
+        Role.BEAT: authority.beat_key_file, Role.LOG: authority.log_key_file,
+        Role.WITNESS: authority.witness_key_file,
+    }  # fmt: skip
+    for role, file in files.items():
+        if file is None or not os.access(file, os.R_OK):
+            continue  # operators have the configuration of an authority, but not its keys
+        advice = f"Put a {role.value} key of the trust document into this file, with mode 0600."
+        try:
+            if signer.load(file).key_id not in trust.usable_keys(role, deployment.now):
+                problems.append(Finding("failed", f"{file} is no valid {role.value} key", advice))
+        except KeyFileError as error:
+            problems.append(Finding("failed", str(error), advice))
+    yield from problems or [Finding("ok", "each role has enough valid keys")]
+
+
+def expiry(deployment: Deployment) -> Iterator[Finding]:
+    """No epoch, trust document, key or certificate has expired or will soon."""
+    fleet, now = deployment.fleet, deployment.now
+    entries = expiries.of_domain(fleet.trust, deployment.epoch, now, fleet.authorities)
+    for config in deployment.files.configs:
+        entries += [entry for entry in certificates.of_config(config) if entry not in entries]
+    entries = expiries.earliest_first(entries)
+    due = [entry for entry in entries if entry.status(now) != "ok"]
+    for entry in due:
+        has_failed = entry.status(now) == "expired" and entry.required
+        yield Finding("failed" if has_failed else "warning", entry.summary(now), entry.advice)
+    if not due:
+        yield Finding("ok", f"{entries[0].summary(now)}, and nothing expires earlier")
+
+
+def disk(deployment: Deployment) -> Iterator[Finding]:
+    """The audit log and the state of the authority have room."""
+    sidecar, authority = deployment.files.sidecar, deployment.files.authority
+    findings = []
+    if sidecar is not None and os.access(sidecar.audit.dir, os.R_OK | os.X_OK):
+        findings.append(_audit_log(sidecar.audit))
+    if authority is not None and os.access(authority.state_dir, os.R_OK | os.X_OK):
+        free = disk_usage.measure(authority.state_dir).free_bytes
+        text = f"the disk of the authority has {free // _MIB:,} MiB free"
+        advice = f"Make room on the disk with {authority.state_dir}."
+        is_low = free < AUTHORITY_FREE_BYTES
+        findings.append(Finding("warning", text, advice) if is_low else Finding("ok", text))
+    advice = "Run the command on the machine of a sidecar or an authority, as its user."
+    yield from findings or [Finding("skipped", "no state folder can be read here", advice)]
+
+
+def _audit_log(audit: Audit) -> Finding:
+    # Each worker has a log of its own in a subfolder, and the budget applies to each log.
+    folders = [audit.dir, *(path for path in audit.dir.iterdir() if path.is_dir())]
+    usage: DiskUsage = max(map(disk_usage.measure, folders), key=lambda one: one.used_bytes)
+    budget = audit.disk_budget_bytes
+    level = disk_usage.level_of(usage, budget, audit.segment_bytes, lacks_segment_space=False)
+    used = f"{usage.used_bytes // _MIB:,}" + f" of {budget // _MIB:,}" * bool(budget)
+    text = f"the audit log uses {used} MiB, and its disk has {usage.free_bytes // _MIB:,} MiB free"
+    if level is Level.ENOUGH:
+        return Finding("ok", text)
+    return Finding(
+        "failed" if level is Level.FULL else "warning", text,
+        "Make room on the disk, raise `audit.diskBudget`, or shorten `audit.retention`. Without "
+        "room, the sidecar denies all requests.",
+    )  # fmt: skip

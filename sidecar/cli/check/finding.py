@@ -1,0 +1,33 @@
+"""The result of a check."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+NAMES_SHOWN = 5
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One line of the report.
+
+    Attributes:
+        result: `failed` if something does not work now, `warning` if it is at risk, and `skipped`
+            if the check lacks what it needs.
+        text: What was found.
+        advice: What to do; required for a warning or a failure.
+    """
+
+    result: Literal["ok", "warning", "failed", "skipped"]
+    text: str
+    advice: str = ""
+
+    def __post_init__(self) -> None:
+        assert self.advice or self.result in ("ok", "skipped"), "say what to do"
+
+
+def list_names(names: Iterable[str]) -> str:
+    """Return the first few names, and how many more there are."""
+    ordered = sorted(names)
+    rest = len(ordered) - NAMES_SHOWN
+    return ", ".join(ordered[:NAMES_SHOWN]) + (f" and {rest} more" if rest > 0 else "")

@@ -1,0 +1,131 @@
+"""Checks of the epoch, the authorities and the sidecars, as the peers show them."""
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from sidecar.cli.check.deployment import Deployment
+from sidecar.cli.check.finding import Finding, list_names
+from sidecar.cli.output.next_command import format_command
+from sidecar.core.objects.trust import Role
+
+_NO_PEER = Finding("skipped", "no peer can be read")
+_SET_CLOCKS = "Synchronise the clocks with NTP. On Linux, `timedatectl` shows whether they are."
+
+
+def _command(deployment: Deployment, role: Role, *words: str) -> str:
+    keys = role.value, deployment.fleet.trust.role_keys(role).threshold
+    if deployment.files.authority is None and deployment.files.sidecar is not None:
+        return format_command(*words, "--config", "authority.yaml", repeat=(), keys=keys)
+    return format_command(*words, keys=keys)
+
+
+def epoch(deployment: Deployment) -> Iterator[Finding]:
+    """The peers have a valid epoch with its policy and its route table, and no halt is in force."""
+    fleet = deployment.fleet
+    if fleet.conflict:
+        yield Finding("failed", fleet.conflict, "See: epochgate explain EG803")
+        return
+    if fleet.state is None:
+        yield _NO_PEER
+        return
+    if (newest := deployment.epoch) is None:
+        first = ("epoch", "issue", "--policy", "policy.yaml", "--routes", "routes.yaml")
+        advice = f"Sign the first one: {_command(deployment, Role.EPOCH, *first)}"
+        if fleet.state.notes:
+            advice = "They have an epoch of other keys. Use the trust document of that fleet."
+        yield Finding("failed", f"the peers have no valid epoch of {fleet.trust.domain}", advice)
+    elif fleet.policy is None or fleet.routes is None:
+        yield Finding(
+            "failed", f"no peer has the policy or the route table of epoch {newest.seq}",
+            "Start an authority, which publishes them again.",
+        )  # fmt: skip
+    else:
+        yield Finding("ok", f"epoch {newest.seq} of the domain {fleet.trust.domain} is published")
+    for order in fleet.state.orders.active:
+        scope = order.body.scope
+        if scope.kind != "drill":
+            name = f"{scope.kind}:{scope.value}".removesuffix(":")
+            yield Finding(
+                "warning", f"a halt is in force ({name}): {order.body.reason}",
+                f"To end it: {_command(deployment, Role.RESUME, 'clear', order.body.halt_id)}",
+            )  # fmt: skip
+
+
+def authorities(deployment: Deployment) -> Iterator[Finding]:
+    """Enough authorities sign beats, and one of them may fail."""
+    fleet = deployment.fleet
+    count, needed = len(fleet.authorities), fleet.trust.role_keys(Role.BEAT).threshold
+    text = "1 authority signs beats" if count == 1 else f"{count} authorities sign beats"
+    if not fleet.servers:
+        yield _NO_PEER
+    elif deployment.epoch is None and not count:
+        yield Finding("skipped", "authorities sign no beats without an epoch")
+    elif count < needed:
+        yield Finding(
+            "failed", f"{text}, but sidecars need {needed}",
+            "Start one with `epochgate run authority`. If it runs, its log says why it is silent.",
+        )  # fmt: skip
+    elif count == needed:
+        yield Finding(
+            "warning", f"{text}, and sidecars deny all requests if one fails",
+            "In production, run one more authority on another machine, with its own keys.",
+        )  # fmt: skip
+    else:
+        yield Finding("ok", text)
+
+
+def sidecars(deployment: Deployment) -> Iterator[Finding]:
+    """Each sidecar that reports forwards requests under the newest epoch."""
+    reports = {name: sender.body for name, sender in deployment.fleet.sidecars.items()}
+    closed = {
+        name: (body.state, body.reasons[0] if body.reasons else "")
+        for name, body in reports.items()
+        if body.state not in ("running", "draining")
+    }
+    local = deployment.local_state or {}
+    if local.get("reason"):  # reports lack some local reasons, such as a full disk
+        closed[str(local.get("instance", "this sidecar"))] = local["state"], local["reason"]
+    by_reason = defaultdict(list)
+    for name, reason in closed.items():
+        by_reason[reason].append(name)
+    for (state, code), names in by_reason.items():
+        text = f"the gate is closed ({f'{state} {code}'.strip()}): {list_names(names)}"
+        yield Finding("failed", text, f"See: epochgate {f'explain {code}' if code else 'status'}")
+    serving = {name: body.epoch for name, body in reports.items() if name not in closed}
+    newest = deployment.epoch.seq if deployment.epoch else 0
+    if behind := [name for name, mark in serving.items() if mark and mark.seq < newest]:
+        yield Finding(
+            "warning", f"still under an epoch before {newest}: {list_names(behind)}",
+            "If this lasts, `epochgate status` beside such a sidecar says why.",
+        )  # fmt: skip
+    if serving:
+        yield Finding("ok", f"the gate is open: {list_names(serving)}")
+    elif not deployment.fleet.servers:
+        yield _NO_PEER
+    elif not closed:
+        yield Finding(
+            "failed", "no sidecar reports to the peers",
+            "Start one with `epochgate run sidecar`. If it runs, `epochgate status` shows whether "
+            "it reaches the peers.",
+        )  # fmt: skip
+
+
+def clocks(deployment: Deployment) -> Iterator[Finding]:
+    """The clocks of authorities, sidecars and this machine differ by no more than `skew`."""
+    fleet, skew_ms = deployment.fleet, deployment.fleet.trust.body.limits.skew_max_ms
+    offsets = {f"authority {key[:16]}": one.ahead_ms for key, one in fleet.authorities.items()}
+    offsets |= {f"sidecar {name}": one.ahead_ms for name, one in fleet.sidecars.items()}
+    measured = sorted((ms, name) for name, ms in offsets.items() if ms is not None)
+    if not measured:
+        yield Finding("skipped", "no authority or sidecar signed anything during the check")
+        return
+    (slowest_ms, slowest), (fastest_ms, fastest) = measured[0], measured[-1]
+    if fastest_ms - slowest_ms > skew_ms:
+        gap = f"{(fastest_ms - slowest_ms) / 1000:.1f} s"
+        text = f"the clock of {slowest} is {gap} behind that of {fastest}"
+        yield Finding("failed", f"{text}, but the limit is {skew_ms} ms", _SET_CLOCKS)
+    elif abs(offset := max(slowest_ms, fastest_ms, key=abs)) > skew_ms:
+        gap = f"{abs(offset) / 1000:.1f} s {'behind' if offset > 0 else 'ahead of'}"
+        yield Finding("warning", f"the clock of this machine is {gap} the fleet", _SET_CLOCKS)
+    else:
+        yield Finding("ok", f"no clock differs from another by more than {skew_ms} ms")

@@ -1,0 +1,180 @@
+"""Read once what the checks need to know about the fleet. Nothing is written to a peer.
+
+Peers keep the last beat of an authority that has ended, and its date may come from a wrong clock.
+So the peers are read repeatedly, and a process counts as running if it signs something new.
+"""
+
+import asyncio
+import contextlib
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Generic, TypeVar
+
+from sidecar import clock
+from sidecar.authority.fleet import FleetReader
+from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
+from sidecar.cli.options.peer_options import TIMEOUT_MS
+from sidecar.core.objects.beat import BeatBody
+from sidecar.core.objects.report import ReportBody
+from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.peers import redis_keys
+from sidecar.core.peers.fault import PeerError
+from sidecar.randomness import fresh_bytes
+from sidecar.sync.redis_client import Peer
+from sidecar.sync.redis_connector import Connector
+
+POLL_S = 0.1
+WATCH_MAX_MS = 5000
+INFO_MAX_BYTES = 256 * 1024
+
+Body = TypeVar("Body", BeatBody, ReportBody)
+
+
+@dataclass(slots=True)
+class Sender(Generic[Body]):
+    """An authority or a sidecar.
+
+    Attributes:
+        body: The newest beat or report that it signed.
+        signed_at: The date in it.
+        ahead_ms: By how much its clock is at least ahead of this machine's, or behind it if
+            negative. None if it signed nothing new while the peers were read.
+    """
+
+    body: Body
+    signed_at: int
+    ahead_ms: int | None = None
+
+
+@dataclass(slots=True)
+class Observation:
+    """What the peers contain.
+
+    Attributes:
+        trust: The trust document in force.
+        failures: Peer -> why it cannot be read.
+        servers: Peer that can be read -> the fields of INFO; empty if it refuses this command.
+        state: The newest epoch and the halts; None if they could not be read.
+        conflict: Which signed objects contradict each other, or empty.
+        policy: The policy of the newest epoch, if a peer has it.
+        routes: Its route table, likewise.
+        authorities: The running authorities, by the ID of their beat key.
+        beats: Peer -> the date of its newest beat, by the ID of the key.
+        sidecars: The running sidecars, by name.
+    """
+
+    trust: Trust
+    failures: dict[str, str] = field(default_factory=dict)
+    servers: dict[str, dict[str, str]] = field(default_factory=dict)
+    state: PeerState | None = None
+    conflict: str = ""
+    policy: bytes | None = None
+    routes: bytes | None = None
+    authorities: dict[str, Sender[BeatBody]] = field(default_factory=dict)
+    beats: dict[str, dict[str, int]] = field(default_factory=dict)
+    sidecars: dict[str, Sender[ReportBody]] = field(default_factory=dict)
+
+
+async def observe(peers: Sequence[Peer], pinned: Trust) -> Observation:
+    """Read the peers, starting from the trust document on this machine."""
+    seen = Observation(pinned)
+    await asyncio.gather(*(_greet(peer, seen) for peer in peers))
+    working = [peer for peer in peers if peer.id in seen.servers]
+    now = clock.now().wall
+    try:
+        seen.trust = await peer_objects.find_newest_trust(working, pinned, now)
+        seen.state = await peer_objects.read_state(working, seen.trust, now, 1)
+    except TooFewPeersError:
+        return seen
+    except CeremonyError as error:
+        seen.conflict = str(error)
+    if seen.state is not None and seen.state.newest is not None:
+        seen.policy, seen.routes = await peer_objects.read_policy_and_routes(
+            working, seen.trust, seen.state.newest
+        )
+    await _watch(working, seen)
+    return seen
+
+
+async def _greet(peer: Peer, seen: Observation) -> None:
+    try:
+        await _read_beats(peer, seen.trust)
+    except PeerError as error:
+        seen.failures[peer.id] = error.detail
+        return
+    seen.servers[peer.id] = {}
+    with (
+        contextlib.suppress(PeerError, OSError),
+        contextlib.closing(Connector(peer.address, TIMEOUT_MS, lambda: 0.0, None)) as connector,
+    ):
+        connection = await connector.open()
+        try:
+            async with asyncio.timeout(TIMEOUT_MS / 1000):
+                await connection.send([("INFO",)])
+                connection.limit(INFO_MAX_BYTES)
+                reply = await connection.reply()
+        finally:
+            connection.abort()
+        lines = reply.decode(errors="replace").splitlines() if isinstance(reply, bytes) else []
+        seen.servers[peer.id] = dict(line.split(":", 1) for line in lines if ":" in line)
+
+
+async def _read_beats(peer: Peer, trust: Trust) -> list[BeatBody]:
+    keys = tuple(redis_keys.beat_key(trust.domain, key) for key in trust.keys[Role.BEAT])
+    reply = await peer.read(keys, (), peer_objects.READ_MAX_BYTES, fresh_bytes(8).hex().encode())
+    now = clock.now().wall
+    beats = (peer_objects.open_beat(raw, trust, now) for raws in reply.values() for raw in raws)
+    return [beat.body for beat in beats if beat is not None]
+
+
+async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
+    """Read until each sender has signed something new, or until a lease would have ended."""
+    reports, ttl_ms = FleetReader(peers, seen.trust.domain), seen.trust.body.limits.ttl_max_ms
+    loop = asyncio.get_running_loop()
+    ends_s = loop.time() + min(ttl_ms, WATCH_MAX_MS) / 1000
+    since: int | None = None
+    while True:
+        started = clock.now().wall
+        for peer in peers:
+            with contextlib.suppress(PeerError):
+                for beat in await _read_beats(peer, seen.trust):
+                    seen.beats.setdefault(peer.id, {})[beat.issuer] = beat.issued_at
+                    _note(seen.authorities, beat.issuer, Sender(beat, beat.issued_at), since)
+        for member in await reports.read(clock.now()):
+            body = member.report.body
+            _note(seen.sidecars, member.name, Sender(body, body.sent_at), since)
+        offsets = [one.ahead_ms for one in seen.authorities.values()]
+        offsets += [one.ahead_ms for one in seen.sidecars.values()]
+        # A clock that seems wrong is measured again, because a paused sender looks the same.
+        if all(offset is not None and abs(offset) < POLL_S * 1000 for offset in offsets):
+            break
+        if loop.time() >= ends_s:
+            break
+        since = started
+        await asyncio.sleep(POLL_S)
+    seen.authorities = _running(seen.authorities, ttl_ms)
+    seen.sidecars = _running(seen.sidecars, ttl_ms)
+
+
+def _note(known: dict[str, Sender[Body]], name: str, new: Sender[Body], since: int | None) -> None:
+    """Keep a newer object. It was signed between `since`, the previous read, and now."""
+    old = known.get(name)
+    if old is not None and new.signed_at <= old.signed_at:
+        return
+    if since is not None:
+        new.ahead_ms = new.signed_at - min(max(new.signed_at, since), clock.now().wall)
+        if old is not None and old.ahead_ms is not None:
+            new.ahead_ms = min(new.ahead_ms, old.ahead_ms, key=abs)
+    known[name] = new
+
+
+def _running(known: dict[str, Sender[Body]], ttl_ms: int) -> dict[str, Sender[Body]]:
+    # With long leases, a sender may pause for longer than the peers were read.
+    now = clock.now().wall
+    return {
+        name: one
+        for name, one in known.items()
+        if one.ahead_ms is not None or 0 <= now - one.signed_at < ttl_ms
+    }

@@ -1,0 +1,101 @@
+"""Checks of the Redis peers."""
+
+import re
+from collections.abc import Iterator, Mapping
+
+from sidecar.cli.check.deployment import Deployment
+from sidecar.cli.check.finding import Finding, list_names
+from sidecar.config.sections import PeerAddress
+from sidecar.config.traffic import Address
+
+VERSION_MIN = (7, 0)
+MEMORY_PERCENT = 80
+
+
+def peers(deployment: Deployment) -> Iterator[Finding]:
+    """Each peer answers, has a supported version, is a server of its own, and keeps its keys."""
+    fleet = deployment.fleet
+    first_with_id: dict[str, str] = {}
+    for address in deployment.files.target.addresses:
+        where = str(Address(address.host, address.port))
+        name = where if address.id == where else f"{address.id} ({where})"
+        if address.id in fleet.failures:
+            yield Finding(
+                "failed", f"{name} cannot be read: {fleet.failures[address.id]}",
+                "Check that the server runs, and that it has the account of the configuration.",
+            )  # fmt: skip
+        elif not (info := fleet.servers[address.id]):
+            yield Finding(
+                "skipped", f"{name} answers, but does not show its version and settings",
+                f"Run this on the server: ACL SETUSER {address.username or 'default'} +info",
+            )  # fmt: skip
+        elif (twin := first_with_id.setdefault(info.get("run_id", name), name)) != name:
+            yield Finding(
+                "failed", f"{name} is the same server as {twin}",
+                "Give each peer a server of its own, or one failure ends the quorum.",
+            )  # fmt: skip
+        else:
+            yield from _server(name, address, info)
+
+
+def _server(name: str, address: PeerAddress, info: Mapping[str, str]) -> Iterator[Finding]:
+    product = "Valkey" if "valkey_version" in info else "Redis"
+    version = info.get(f"{product.lower()}_version", "of an unknown version")
+    if tuple(map(int, re.findall(r"[0-9]{1,9}", version))) < VERSION_MIN:
+        yield Finding("failed", f"{name} is {product} {version}", "Upgrade it to 7.0 or newer.")
+    else:
+        yield Finding("ok", f"{name} is {product} {version}")
+    if info.get("role", "master") != "master" or info.get("cluster_enabled") == "1":
+        yield Finding(
+            "failed", f"{name} is a replica or a part of a cluster",
+            "Use a standalone server. REPLICAOF NO ONE makes one out of a replica.",
+        )  # fmt: skip
+    limit = _number(info.get("maxmemory", ""))
+    if limit and info.get("maxmemory_policy", "").startswith("allkeys"):
+        yield Finding(
+            "warning", f"{name} deletes keys when its memory is full",
+            "Set `maxmemory-policy noeviction` on the server.",
+        )  # fmt: skip
+    if limit and (percent := 100 * _number(info.get("used_memory", "")) // limit) >= MEMORY_PERCENT:
+        yield Finding("warning", f"{name} uses {percent} % of its memory", "Raise `maxmemory`.")
+    if address.username not in (None, "default") and info.get("config_file") == "":
+        yield Finding(
+            "warning", f"{name} has no configuration file, so a restart may delete its accounts",
+            "Start it with a file that contains the accounts, such as peers/redis.conf.",
+        )  # fmt: skip
+
+
+def _number(text: str) -> int:
+    return int(text) if re.fullmatch(r"[0-9]{1,20}", text) else 0
+
+
+def quorum(deployment: Deployment) -> Iterator[Finding]:
+    """Enough peers answer and receive beats, and one more of them may fail."""
+    fleet, sidecar = deployment.fleet, deployment.files.sidecar
+    signed = fleet.trust.body.quorum
+    needed = max(signed.r, signed.w, sidecar.sync.quorum if sidecar else 0)
+    stale = [
+        peer for peer in fleet.servers if fleet.authorities and not _has_beat(deployment, peer)
+    ]
+    if stale:
+        yield Finding(
+            "failed", f"no current beat reaches {list_names(stale)}",
+            "Look for the event `peer` in the log of an authority; it says why the writes fail.",
+        )  # fmt: skip
+    working = len(fleet.servers) - len(stale)
+    text = f"{working} of {signed.n} peers work, and the quorum is {needed}"
+    if working < needed:
+        yield Finding("failed", text, "Repair the peers. Until then, sidecars deny all requests.")
+    elif working == needed:
+        action = "Repair the other peers" if working < signed.n else "Use more peers"
+        yield Finding("warning", text, f"{action}. If one more fails, sidecars deny all requests.")
+    else:
+        yield Finding("ok", text)
+
+
+def _has_beat(deployment: Deployment, peer: str) -> bool:
+    dates = deployment.fleet.beats.get(peer, {})
+    return any(
+        sender.signed_at - dates.get(key, 0) < sender.body.ttl_ms
+        for key, sender in deployment.fleet.authorities.items()
+    )

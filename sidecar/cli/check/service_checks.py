@@ -1,0 +1,117 @@
+"""Checks of the service behind the sidecar on this machine, and of ways around the gate."""
+
+import contextlib
+import ipaddress
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+
+from sidecar.cli.check.deployment import Deployment
+from sidecar.cli.check.finding import Finding
+from sidecar.cli.http_client import is_this_machine
+from sidecar.cli.local_fleet import processes
+from sidecar.cli.local_fleet.fleet import run_command
+from sidecar.cli.output import console
+from sidecar.config.traffic import Address
+from sidecar.core import canonical
+from sidecar.core.rules import policy, routes
+
+SOCKET_TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
+_LISTENING = "0A"
+_ELSEWHERE = Finding(
+    "skipped", "no sidecar with a route table runs on this machine",
+    "On the machine or in the pod of a sidecar, run: epochgate check --config sidecar.yaml",
+)  # fmt: skip
+
+
+def service(deployment: Deployment) -> Iterator[Finding]:
+    """The upstreams in the signed route table accept connections."""
+    if not (upstreams := _upstreams(deployment)):
+        yield _ELSEWHERE
+    for address in upstreams:
+        if processes.listens(address.port, address.host):
+            yield Finding("ok", f"the service accepts connections on {address}")
+        else:
+            yield Finding(
+                "failed", f"nothing listens on {address}, so permitted requests get status 502",
+                "Start the service, or correct `upstreams` in the route table and issue an epoch.",
+            )  # fmt: skip
+
+
+def ways_around(deployment: Deployment) -> Iterator[Finding]:
+    """The policy is enforced, and other machines reach the service only through the gate."""
+    epoch, signed_policy = deployment.epoch, deployment.fleet.policy
+    is_observed = epoch is not None and epoch.predicate.enforcement == "observe"
+    if is_observed or (signed_policy is not None and policy.parse(signed_policy).observes):
+        yield Finding(
+            "warning", "the policy is only observed, so requests that it denies are forwarded",
+            "Issue an epoch with `--enforcement enforce` and a policy without `mode: observe`.",
+        )  # fmt: skip
+    if not (upstreams := _upstreams(deployment)):
+        yield _ELSEWHERE
+    for address in upstreams:
+        yield _direct_access(deployment, address)
+
+
+def _upstreams(deployment: Deployment) -> list[Address]:
+    sidecar, raw = deployment.files.sidecar, deployment.fleet.routes
+    if sidecar is None or deployment.local_state is None or raw is None:
+        return []
+    if sidecar.proxy.upstream is not None:
+        return [sidecar.proxy.upstream]
+    table = canonical.load(raw, routes.RouteTableBody, routes.MAX_BYTES)
+    used = (table.upstreams[route.upstream] for route in table.routes)
+    return list(dict.fromkeys(Address(one.host, one.port) for one in used))
+
+
+def _direct_access(deployment: Deployment, address: Address) -> Finding:
+    advice = "Let the service listen on 127.0.0.1 only, or use `epochgate intercept install`."
+    if not is_this_machine(address.host):
+        return Finding("warning", f"clients may be able to reach {address} directly", advice)
+    if _is_intercepted(deployment, address.port):
+        return _interception(deployment, address.port)
+    if not SOCKET_TABLES[0].exists():
+        return Finding("skipped", "only Linux shows on which addresses the service listens", advice)
+    hosts = list(_listening_hosts(address.port))
+    if exposed := [host for host in hosts if not host.is_loopback]:
+        where = Address(str(exposed[0]), address.port)
+        text = f"the service listens on {where}, where other machines reach it without the gate"
+        return Finding("warning", text, advice)
+    if not hosts:
+        return Finding("skipped", f"nothing listens on port {address.port}")
+    return Finding("ok", f"only processes on this machine can reach port {address.port} directly")
+
+
+def _is_intercepted(deployment: Deployment, port: int) -> bool:
+    assert deployment.files.sidecar is not None
+    intercept = deployment.files.sidecar.intercept
+    listed, excluded = (
+        any(low <= port <= high for low, high in ranges)
+        for ranges in (intercept.ports, intercept.exclude)
+    )
+    return listed and not excluded
+
+
+def _interception(deployment: Deployment, port: int) -> Finding:
+    assert deployment.files.sidecar_file is not None
+    file = str(deployment.files.sidecar_file.absolute())
+    done = run_command(Path("/"), "intercept", "check", "--config", file)
+    if done.status == console.OK:
+        return Finding("ok", f"nftables rules keep clients from reaching port {port} directly")
+    if done.status == console.FAILURE:
+        text = f"the nftables rules for port {port} are missing or changed"
+        return Finding("failed", text, "Run `epochgate intercept install` as root.")
+    text = f"the nftables rules cannot be read: {done.err.strip().removeprefix('error: ')}"
+    return Finding("skipped", text)
+
+
+def _listening_hosts(port: int) -> Iterator[ipaddress.IPv4Address | ipaddress.IPv6Address]:
+    for table in SOCKET_TABLES:
+        with contextlib.suppress(FileNotFoundError):  # a kernel without IPv6
+            for line in table.read_text().splitlines()[1:]:
+                _, local, _, state, *_ = line.split()
+                if state == _LISTENING and int(local[-4:], 16) == port:
+                    # The kernel prints each 32-bit word of the address as a native number.
+                    words = [int(local[at : at + 8], 16) for at in range(0, len(local) - 5, 8)]
+                    host = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
+                    yield getattr(host, "ipv4_mapped", None) or host
