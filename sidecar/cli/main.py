@@ -5,13 +5,16 @@
 * Each error is printed as one line on standard error, and has an exit code of `console`.
 """
 
+import difflib
 import importlib
 import os
 import sys
 import traceback
 from collections.abc import Sequence
+from pathlib import Path
 
 import click
+from click.shell_completion import CompletionItem
 
 from sidecar import __version__
 from sidecar.cli.output import console
@@ -24,6 +27,9 @@ INTERRUPTED = 130  # 128 + SIGINT, as shells report it
 # Name -> module and function, and the line in the list of commands. The lines are here so that
 # `epochgate --help` imports no command.
 COMMANDS: dict[str, tuple[str, str]] = {
+    "up": ("sidecar.cli.up.commands:up", "Put a gate in front of a service on this machine."),
+    "init": ("sidecar.cli.init.commands:init", "Create the keys and files of a deployment."),
+    "check": ("sidecar.cli.check.commands:check", "Check whether a deployment works."),
     "demo": (
         "sidecar.cli.demo.commands:demo",
         "Run a fleet on this machine and check nine claims.",
@@ -80,13 +86,16 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "Print the digests of code, configuration and files.",
     ),
     "config": ("sidecar.cli.config:config", "Check and show configuration files."),
+    "examples": ("sidecar.cli.examples:examples", "List or copy the shipped policies and docs."),
+    "completion": ("sidecar.cli.completion:completion", "Print or install shell completion."),
 }
 EXAMPLES = """\b
 Examples:
+  epochgate up 8000                  # put a gate in front of the service on port 8000
   epochgate demo                     # run a complete fleet on this machine
   epochgate status                   # show the state of the sidecar on this machine
   epochgate explain EG102            # explain a reason code
-  epochgate config check FILE        # find every mistake in a configuration file
+  epochgate check                    # find problems of a running deployment
 """
 
 
@@ -99,9 +108,33 @@ class _LazyGroup(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
         if cmd_name not in COMMANDS:
             return None
+        from sidecar.cli.context import defaults  # noqa: PLC0415, the list of commands needs none
+
         module, _, attribute = COMMANDS[cmd_name][0].partition(":")
         command: click.Command = getattr(importlib.import_module(module), attribute)
+        defaults.add_option(cmd_name, command)
         return command
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if ctx.resilient_parsing or args[0].startswith("-"):
+            return super().resolve_command(ctx, args)
+        from sidecar.cli.context import defaults  # noqa: PLC0415, as above
+
+        name, *rest = args
+        command = self.get_command(ctx, name)
+        if command is None:
+            nearest = " or ".join(map(repr, difflib.get_close_matches(name.lower(), COMMANDS, 2)))
+            ctx.fail(f"No such command {name!r}" + (f" (did you mean {nearest}?)" * bool(nearest)))
+        defaults.remember(ctx, ctx.params.get("named_context"))
+        ctx.default_map = {name: defaults.default_map(ctx, name, command, rest)}
+        return name, command, rest
+
+    def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
+        names = [name for name in COMMANDS if name.startswith(incomplete)]
+        items = [CompletionItem(name, help=COMMANDS[name][1]) for name in names]
+        return items + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
         with formatter.section("Commands"):
@@ -115,11 +148,15 @@ class _LazyGroup(click.Group):
     epilog=EXAMPLES,
 )
 @click.version_option(__version__, prog_name="epochgate")
+@click.option("--context", "named_context", type=click.Path(path_type=Path), hidden=True)
 @click.pass_context
-def epochgate(context: click.Context) -> None:
+def epochgate(context: click.Context, /, **_options: object) -> None:
     """Run and operate Epochgate, a proxy that forwards requests only while it holds a lease.
 
     Each command has its own --help, with examples.
+
+    In and below a folder that contains .epochgate, commands find the peers, the trust document and
+    the keys by themselves. Use --context FOLDER or EPOCHGATE_CONTEXT to name another folder.
     """
     if context.invoked_subcommand is None:
         console.print_document(context.get_help() + "\n")
@@ -175,7 +212,7 @@ def _error_lines(error: BaseException) -> list[str]:
             message = error.format_message().rstrip(".")
             return [f"{message}; see: {command} --help"]
         case click.ClickException():
-            return [error.format_message()]
+            return [str(one) for one in getattr(error, "problems", ())] or [error.format_message()]
         case ConfigError():
             return [str(problem) for problem in error.problems]
         case ProtocolError():

@@ -16,7 +16,7 @@ from tests.paths import ROOT
 from tests.valkey import ValkeyServer
 
 COMMANDS = ROOT / "sidecar" / "cli"
-PRINTERS = {"output/console.py"}
+PRINTERS = {"output/console.py", "output/questions.py"}
 PROGRAMS = {"local_fleet/upstream.py"}  # talks to the process that starts it, not to people
 
 DOCUMENTS = {"policy fmt"}  # a pipe gets the exact bytes of the file
@@ -28,6 +28,10 @@ CONTROLS = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u202a-\u202e\u20
 # Commands -> arguments, one list for each run. A name with a dot is a file of the hostile fleet.
 PEERS = ["--config", "authority.yaml"]
 ROWS = {
+    "up": [[TEXT], ["SERVER", "--policy", TEXT], ["--listen", TEXT]],
+    "init": [["new.", "--domain", TEXT], ["deployment.", "--yes"], ["new.", "--service", TEXT]],
+    "examples": [[TEXT]],
+    "completion": [[TEXT]],
     "demo": [["--sidecars", TEXT]],
     "conformance": [["--only", TEXT], ["--against", TEXT]],
     "run": [["sidecar", "--config", "wrong-sidecar.yaml"], [TEXT]],
@@ -41,6 +45,7 @@ ROWS = {
     "trust revoke": [[TEXT, "--reason", "x", *PEERS]],
     "trust add-key": [["--role", "beat", "--new-key", TEXT, *PEERS]],
     "trust set-threshold": [["--role", "epoch", "1", *PEERS, "--out", "draft.json"]],
+    "trust renew": [["--keys", TEXT, *PEERS]],
     "trust set": [["--drift", TEXT, *PEERS]],
     "trust sign": [["draft.json", "--previous", "trust.json", "--key", "root-1.key"]],
     "trust publish": [["type.json", *PEERS]],
@@ -55,6 +60,8 @@ ROWS = {
                      "--key", "epoch-1.key", "--key", "epoch-2.key", "--out", "epoch.json",
                      *PEERS]],
     "epoch rollback": [["--dry-run", *PEERS], ["--to", TEXT]],
+    "epoch renew": [["--dry-run", *PEERS], ["--not-after", TEXT]],
+    "check": [["--only", "epoch", *PEERS], ["--config", "wrong-sidecar.yaml"]],
     "epoch show": [PEERS, ["epoch.json", "--trust", "trust.json"]],
     "epoch history": [PEERS],
     "epoch verify": [["type.json", "--trust", "trust.json"]],

@@ -1,0 +1,1 @@
+"""`epochgate init`: the keys and files of a deployment."""

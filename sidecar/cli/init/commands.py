@@ -1,0 +1,168 @@
+"""`epochgate init`: create the keys and files of a deployment, and print the next commands."""
+
+import re
+import shlex
+import shutil
+import tempfile
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import TypeVar
+
+import click
+
+from sidecar.cli.init import compose, folder, kubernetes, local, systemd
+from sidecar.cli.init.plan import PEER_PORTS, Plan, Platform
+from sidecar.cli.init.programs import IMAGE
+from sidecar.cli.options.common_options import FOLDER
+from sidecar.cli.output import console, questions
+from sidecar.cli.output.console import USAGE, CliError
+from sidecar.cli.scaffold import option_values, specs
+from sidecar.cli.scaffold.policies import READY_MADE
+from sidecar.config import units
+from sidecar.config.traffic import Address
+
+T = TypeVar("T")
+
+PLATFORMS: Mapping[str, Callable[[Plan], Platform]] = {
+    "local": local.platform,
+    "systemd": systemd.platform,
+    "compose": compose.platform,
+    "kubernetes": kubernetes.platform,
+}
+_PORT_MAX = 65535
+_PEERS_ADVISED = 3
+
+EXAMPLES = """\b
+Examples:
+  epochgate init gate
+  epochgate init prod --service chat --policy vllm --for systemd \\
+    --peer redis://redis-1:6379 --peer redis://redis-2:6379 --peer redis://redis-3:6379
+  epochgate init cluster --domain prod --service chat --service embed --for kubernetes
+"""
+
+
+@click.command(epilog=EXAMPLES)
+@click.argument("target", metavar="FOLDER", type=FOLDER)
+@click.option("--domain", type=option_values.name, show_default="the name of FOLDER",
+              help="Name of the fleet. Every signed object contains this name.")  # fmt: skip
+@click.option("--peer", "peers", multiple=True, metavar="URL", show_default="three new servers",
+              help="URL of a Redis or Valkey server that you run. Repeat the option for each "
+                   "peer.")  # fmt: skip
+@click.option("--service", "services", multiple=True, metavar="NAME", show_default="model",
+              help="Name of a service that gets a sidecar. Can be repeated.")  # fmt: skip
+@click.option("--policy", type=option_values.policy_name, metavar="NAME", show_default="openai",
+              help=f"Ready-made policy to start from: {', '.join(READY_MADE)}.")  # fmt: skip
+@click.option("--port", type=click.IntRange(1, _PORT_MAX), metavar="PORT",
+              show_default="the usual port of such a service",
+              help="Port of 127.0.0.1 on which each service listens.")  # fmt: skip
+@click.option("--for", "platform", type=click.Choice(list(PLATFORMS), case_sensitive=False),
+              default="local", show_default=True,
+              help="How the processes run. With `local`, you start them in a shell.")  # fmt: skip
+@click.option("--listen", type=option_values.address, metavar="[HOST:]PORT",
+              default=str(specs.INBOUND), show_default=True,
+              help="Address on which the sidecar accepts requests. Status ports and new peers use "
+                   "ports from PORT+10 to PORT+22.")  # fmt: skip
+@click.option("--region", type=option_values.name, default="default", show_default=True,
+              help="Region of the sidecars. An epoch can be limited to regions.")  # fmt: skip
+@click.option("--image", default=IMAGE, show_default=True, type=option_values.image,
+              help="Container image of Epochgate, for Compose and Kubernetes.")  # fmt: skip
+@click.option("-y", "--yes", is_flag=True, help="Use the defaults instead of asking on a terminal.")
+def init(  # noqa: PLR0913, one argument for each option
+    *, target: Path, domain: str | None, peers: tuple[str, ...], services: tuple[str, ...],
+    policy: str | None, port: int | None, platform: str, listen: Address, region: str, image: str,
+    yes: bool,
+) -> None:  # fmt: skip
+    """Create the keys and all files of a deployment in FOLDER, and print the next commands.
+
+    On a terminal, the command asks for the domain, the peers and the services, unless options name
+    them. It starts nothing and connects to nothing. In and below FOLDER, other commands find the
+    peers, the trust document and the keys by themselves.
+    """
+
+    def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
+        if yes or not questions.can_ask():
+            return convert(default)
+        return questions.ask(question, default, convert)
+
+    _check_empty(target)
+    suggested = option_values.nearest_name(target.resolve().name)
+    domain = domain or ask("Domain (the name of the fleet)", suggested, option_values.name)
+    urls = _peers(" ".join(peers)) or ask("URLs of your Redis peers (none: three new)", "", _peers)
+    names = _services(",".join(services)) if services else ask("Services", "model", _services)
+    policy = policy or ask(f"Policy ({', '.join(READY_MADE)})", "openai", option_values.policy_name)
+    usual_port = str(READY_MADE[policy].port)
+    port = port or ask("Port of the service", usual_port, option_values.address).port
+    upstream = Address(specs.HOST, port)
+    plan = Plan(target, domain, region, names, upstream, policy, urls, listen, image)
+    _check_plan(plan, platform)
+    chosen = PLATFORMS[platform](plan)
+    _write_completely(plan, chosen)
+    _print_result(plan, chosen)
+
+
+def _peers(text: str) -> tuple[str, ...]:
+    urls = option_values.peer_urls([text])
+    if any(url.username or url.db for url in map(units.peer_url, urls)):
+        message = "leave out the user and the database; the command creates accounts for database 0"
+        raise click.BadParameter(message, param_hint="--peer")
+    return urls
+
+
+def _services(text: str) -> tuple[str, ...]:
+    if re.search(r"[:=]", text):
+        message = "give only names; all services share one route table, whose port --port sets"
+        raise click.BadParameter(message, param_hint="--service")
+    try:
+        return tuple(dict.fromkeys(map(option_values.name, text.replace(",", " ").split() or [""])))
+    except click.BadParameter as error:
+        raise click.BadParameter(error.message, param_hint="--service") from None
+
+
+def _check_empty(target: Path) -> None:
+    if target.exists() and {path.name for path in target.iterdir()} - {".git", ".DS_Store"}:
+        raise CliError(f"init: {target} is not empty; name a new or empty folder", USAGE)
+
+
+def _check_plan(plan: Plan, platform: str) -> None:
+    used = [
+        plan.listen.port,
+        *range(plan.port(specs.SIDECAR_STATUS), plan.port(PEER_PORTS[-1]) + 1),
+    ]
+    if plan.upstream.port in used or used[-1] > _PORT_MAX:
+        raise CliError(
+            f"--listen: the gate needs port {used[0]} and ports {used[1]} to {used[-1]}, which "
+            f"must exist and must not include the service's port; choose another port",
+            USAGE,
+        )
+    for name in plan.services if platform == "kubernetes" else ():
+        if not re.fullmatch(r"[a-z]([a-z0-9-]*[a-z0-9])?", name):
+            rule = "must begin with a letter, and contain only letters, digits and inner hyphens"
+            raise CliError(f"--service: in Kubernetes, the name {name!r} {rule}", USAGE)
+    if len(plan.peer_urls) < _PEERS_ADVISED:
+        console.print_text(
+            "warning: with fewer than three peers, the failure of one stops all traffic", err=True
+        )
+
+
+def _write_completely(plan: Plan, platform: Platform) -> None:
+    """Write all files or none, so that the command can be repeated after an error."""
+    plan.folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=plan.folder) as scratch:
+        folder.write(replace(plan, folder=Path(scratch)), platform)
+        for path in Path(scratch).iterdir():
+            shutil.move(path, plan.folder)
+
+
+def _print_result(plan: Plan, platform: Platform) -> None:
+    commands = [f"cd {shlex.quote(str(plan.folder))}", *folder.next_commands(plan, platform)]
+    console.print_text(
+        f"Created the domain {plan.domain} in {plan.folder}:", "",
+        *(f"  {line}" for line in folder.describe_files(plan, platform)),
+        "", "Before production:", "",
+        *(f"  - {step}" for step in folder.remaining_steps(plan, platform)),
+        "", *folder.requirements(plan, platform),
+        "Then run these commands, which README.md in the folder explains:", "",
+        # Without the comments, which zsh would run as commands when they are pasted.
+        *(f"  {line}" for line in commands if not line.startswith("#")),
+    )  # fmt: skip

@@ -1,0 +1,121 @@
+"""Write the folder of a new deployment, and describe its files and the next commands."""
+
+import shlex
+
+from sidecar.cli.context import folder as context_folder
+from sidecar.cli.context.folder import Settings
+from sidecar.cli.http_client import local_url
+from sidecar.cli.init.plan import Plan, Platform
+from sidecar.cli.init.programs import redis_program, redis_requirements
+from sidecar.cli.scaffold import accounts, keys, policies
+from sidecar.cli.scaffold.policies import CASES_FILE, POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.config import units
+
+ACCOUNTS_FILE = "peers/accounts.txt"
+_IGNORED = (keys.FOLDER, accounts.FOLDER, "state", "logs")
+
+
+def write(plan: Plan, platform: Platform) -> None:
+    """Write all files into an existing, empty folder."""
+    root = plan.folder
+    (root / ".gitignore").write_text("".join(f"/{name}/\n" for name in _IGNORED))
+    keys.create(root, plan.domain, len(plan.peer_urls))
+    accounts.create_passwords(root)
+    roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
+    rules = accounts.acl_rules(root, plan.domain)
+    files = {
+        **{role.file: role.manifest(plan.domain, role.spec) for role in roles},
+        **policies.files(plan.policy, plan.upstream),
+        "peers/redis.conf": accounts.server_configuration(root, plan.domain),
+        ACCOUNTS_FILE: "".join(f"ACL SETUSER {line}\n" for line in rules),
+        "README.md": _readme(plan, platform),
+        **platform.files,
+    }
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+    for name in platform.folders:
+        (root / name).mkdir(mode=0o700, parents=True)
+    sidecar = "../sidecar.yaml" if platform.runs_here else None
+    settings = Settings("../authority.yaml", sidecar, f"../{keys.FOLDER}")
+    context_folder.create(root / context_folder.NAME, settings)
+
+
+def describe_files(plan: Plan, platform: Platform) -> list[str]:
+    """Return one line for each group of files."""
+    rows = {
+        keys.TRUST_FILE: "the public keys; every authority and sidecar needs this file",
+        "keys/offline/holder-*/": "root, epoch and resume keys for three people; two must sign",
+        "keys/on-call/": "halt keys; one of them is enough to stop the fleet",
+        "keys/authority-*/": "the keys of each of the two authorities",
+        "authority*.yaml": "the configuration for authorities and for your commands",
+        "sidecar*.yaml": f"the configuration of the sidecar for: {', '.join(plan.services)}",
+        POLICY_FILE: f"the requests that are permitted for {READY_MADE[plan.policy].service}",
+        ROUTES_FILE: f"the address of the service, {plan.upstream}",
+        CASES_FILE: "tests of the policy and the routes",
+        "passwords/, peers/": "passwords, accounts and a configuration for the Redis peers",
+        **platform.described,
+    }
+    width = max(map(len, rows))
+    return [f"{name:<{width}}  {text}" for name, text in rows.items()]
+
+
+def requirements(plan: Plan, platform: Platform) -> list[str]:
+    """Return what the user has to do before the commands, one sentence in each line."""
+    lines = [f"Start your service on {plan.upstream}."] if platform.runs_here else []
+    if plan.peers:
+        lines += redis_requirements("cli")
+        lines.append("If your peers require a password, put it into the variable REDISCLI_AUTH.")
+    return [*lines, *platform.requirements]
+
+
+def next_commands(plan: Plan, platform: Platform) -> list[str]:
+    """Return the lines of shell that lead from the new folder to a permitted request."""
+    lines = ["# Create the accounts on your peers."] if plan.peers else []
+    for url in map(units.peer_url, plan.peers):
+        client = [redis_program("cli"), "-h", url.host, "-p", str(url.port), *["--tls"] * url.tls]
+        lines.append(f"{shlex.join(client)} < {ACCOUNTS_FILE}")
+    return [
+        *lines,
+        *platform.start,
+        "# Test the policy, and sign the first epoch.",
+        f"epochgate policy test {CASES_FILE}",
+        *([] if plan.peers else ["epochgate check --only quorum --wait 30s"]),
+        f"epochgate epoch issue --policy {POLICY_FILE} --routes {ROUTES_FILE}",
+        "# Check everything, and send a request.",
+        *platform.connect,
+        "epochgate check --wait 30s",
+        READY_MADE[plan.policy].request(local_url(plan.listen)),
+    ]
+
+
+def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
+    """Return what is left to do before production, one sentence in each line."""
+    steps = [
+        "Give each folder in keys/offline to another person, and delete it here.",
+        "Set up alerts, because the epoch and the trust document expire in 365 days.",
+    ]
+    if plan.peers:
+        steps.append(
+            "Run CONFIG REWRITE or ACL SAVE on each peer, or a restart deletes the accounts."
+        )
+    if platform.runs_here:
+        steps += [
+            f"Run the sidecar with {role.file} on the machine of {role.spec['service']}."
+            for role in plan.sidecars[1:]
+        ]
+    return steps
+
+
+def _readme(plan: Plan, platform: Platform) -> str:
+    lines = [
+        f"# Epochgate for the domain {plan.domain}", "",
+        "```", *describe_files(plan, platform), "```", "",
+        "Git ignores the keys and passwords, so back them up in another way.", "",
+        "## Start", "", *requirements(plan, platform),
+        "Then run these commands in this folder:", "",
+        "```sh", *next_commands(plan, platform), "```", "",
+        "## Stop", "", "```sh", platform.stop, "```", "",
+        "## Before production", "", *(f"- {step}" for step in remaining_steps(plan, platform)),
+    ]  # fmt: skip
+    return "\n".join(lines) + "\n"

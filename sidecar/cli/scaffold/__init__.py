@@ -1,0 +1,1 @@
+"""Create the files of a new deployment, for `epochgate up` and `epochgate init`."""

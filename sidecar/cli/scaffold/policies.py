@@ -1,0 +1,84 @@
+"""The ready-made policies: their files for a new deployment, and a request that each permits."""
+
+import json
+import re
+import shlex
+from dataclasses import dataclass
+
+from sidecar.cli import bundled_files
+from sidecar.cli.http_client import curl_command
+from sidecar.config.traffic import Address
+
+POLICY_FILE, ROUTES_FILE, CASES_FILE = "policy.yaml", "routes.yaml", "cases.yaml"
+ANY_SERVICE = "http"
+
+MCP_HEADERS = {"content-type": "application/json", "accept": "application/json, text/event-stream"}
+MCP_INITIALIZE = json.dumps(
+    {
+        "jsonrpc": "2.0", "id": 1, "method": "initialize",
+        "params": {
+            "protocolVersion": "2025-06-18", "capabilities": {},
+            "clientInfo": {"name": "test", "version": "1"},
+        },
+    },
+    separators=(",", ":"),
+)  # fmt: skip
+_MCP_OPTIONS = (
+    *(part for name, value in MCP_HEADERS.items() for part in ("-H", f"{name}: {value}")),
+    *("-d", MCP_INITIALIZE),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ReadyMade:
+    """A policy in `policies/`.
+
+    Attributes:
+        service: The kind of service, for messages.
+        path: The path of a permitted request that changes nothing.
+        port: The port on which such a service usually listens.
+        curl_options: What else this request needs.
+    """
+
+    service: str
+    path: str
+    port: int = 8000
+    curl_options: tuple[str, ...] = ()
+
+    def request(self, url: str) -> str:
+        """Return the command that sends the request to a gate."""
+        return f"{curl_command()} {shlex.join(['-i', url + self.path, *self.curl_options])}"
+
+
+READY_MADE = {
+    "openai": ReadyMade("an OpenAI-compatible server", "/v1/models"),
+    "vllm": ReadyMade("vLLM", "/v1/models"),
+    "ollama": ReadyMade("Ollama", "/api/tags", 11434),
+    "tgi": ReadyMade("Text Generation Inference", "/v1/models", 3000),
+    "kserve-v2": ReadyMade("a server with the Open Inference Protocol", "/v2"),
+    "triton": ReadyMade("Triton", "/v2"),
+    "mcp": ReadyMade("an MCP server", "/mcp", curl_options=_MCP_OPTIONS),
+    ANY_SERVICE: ReadyMade("an HTTP service", "/"),
+}
+
+
+def files(name: str, upstream: Address) -> dict[str, str]:
+    """Return the policy, the route table and the test cases for a service, by file name."""
+    cases = _read(f"cases/{name}.yaml").replace(f"../{name}.routes.yaml", ROUTES_FILE)
+    return {
+        POLICY_FILE: _read(f"{name}.yaml"),
+        ROUTES_FILE: with_upstream(_read(f"{name}.routes.yaml"), upstream),
+        CASES_FILE: cases.replace(f"../{name}.yaml", POLICY_FILE),
+    }
+
+
+def with_upstream(routes: str, upstream: Address) -> str:
+    """Return a route table with another address for its first upstream; comments are kept."""
+    first = r"""^([^#\n]*\bupstreams:(?:\s|#.*\n|\{)*[\w.-]+: *)["']?[\w.:\[\]]+["']?"""
+    return re.sub(first, rf'\1"{upstream}"', routes, count=1, flags=re.MULTILINE)
+
+
+def _read(name: str) -> str:
+    text = bundled_files.path(f"policies/{name}").read_text()
+    # This line names a schema by a relative path, which does not exist beside the copy.
+    return re.sub(r"\A# yaml-language-server:.*\n", "", text)

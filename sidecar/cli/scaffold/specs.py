@@ -1,0 +1,52 @@
+"""The configurations of a new deployment, with only the values that differ from the defaults."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from sidecar.cli.scaffold import accounts, keys
+from sidecar.config.traffic import Address
+from sidecar.core.objects.trust import Role
+
+HOST = "127.0.0.1"
+INBOUND = Address(HOST, 17001)
+SIDECAR_STATUS, AUTHORITY_STATUS, AUTHORITY_PUBLIC = 17011, 17012, 17013
+
+Entries = list[dict[str, str]]
+
+
+def peer_entries(urls: Sequence[str], domain: str, account: str | None) -> Entries:
+    """Return peers as a configuration lists them; without an account, they need no login."""
+    login = {}
+    if account is not None:
+        login["username"] = accounts.username(domain, account)
+        login["passwordFile"] = accounts.password_file(account)
+    return [{"id": f"p{number}", "url": url, **login} for number, url in enumerate(urls, start=1)]
+
+
+def authority(number: int, peers: Entries, status: int, public: int) -> dict[str, Any]:
+    """Return the `spec` of the authority with this number, which listens on these two ports."""
+    return {
+        "trust": {"file": keys.TRUST_FILE},
+        "state": {"dir": f"state/authority-{number}"},
+        "keys": {role.value: keys.key_file(role, number) for role in (Role.BEAT, Role.LOG)},
+        "peers": peers,
+        "listen": {**_status(status, AUTHORITY_STATUS), "public": f"{HOST}:{public}"},
+    }
+
+
+def sidecar(
+    service: str, region: str, peers: Entries, inbound: Address, status: int
+) -> dict[str, Any]:
+    """Return the `spec` of a sidecar."""
+    return {
+        "service": service,
+        "region": region,
+        "trust": {"file": keys.TRUST_FILE},
+        "state": {"dir": f"state/sidecar-{service}"},
+        "listen": {"inbound": str(inbound), **_status(status, SIDECAR_STATUS)},
+        "sync": {"peers": peers},
+    }
+
+
+def _status(port: int, default: int) -> dict[str, str]:
+    return {} if port == default else {"status": f"{HOST}:{port}"}

@@ -1,0 +1,1 @@
+"""`epochgate up`: a complete gate in front of a service on this machine."""

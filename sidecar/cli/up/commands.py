@@ -1,0 +1,157 @@
+"""`epochgate up`: run a complete gate in front of a service on this machine."""
+
+import contextlib
+import ipaddress
+from pathlib import Path
+
+import click
+
+from sidecar.cli.context import folder as context_folder
+from sidecar.cli.context.folder import Settings
+from sidecar.cli.local_fleet import processes
+from sidecar.cli.manifests import loader
+from sidecar.cli.options.peer_options import load_trust
+from sidecar.cli.output import console
+from sidecar.cli.output.console import UNAVAILABLE, USAGE, CliError
+from sidecar.cli.output.next_command import CONTEXT_OPTION
+from sidecar.cli.scaffold import keys, option_values
+from sidecar.cli.scaffold.policies import READY_MADE, ROUTES_FILE
+from sidecar.cli.up import children, gate_files, policy_choice, recognition, record, report
+from sidecar.cli.up.gate import Gate
+from sidecar.cli.up.record import Record
+from sidecar.config import units
+from sidecar.config.traffic import Address
+from sidecar.core import canonical
+from sidecar.core.rules import routes
+
+SETTINGS = Settings(gate_files.AUTHORITY_FILE, gate_files.SIDECAR_FILE, keys.FOLDER)
+
+EXAMPLES = """\b
+Examples:
+  epochgate up 8000                       # recognise the service and pick a policy
+  epochgate up 8000 --policy http         # permit all requests while the gate is open
+  epochgate up 8000 --policy policy.yaml --listen 9000
+  epochgate up                            # start the same gate again
+"""
+
+
+@click.command(epilog=EXAMPLES)
+@click.argument("service", metavar="[PORT]", required=False, type=option_values.address)
+@click.option("--policy", metavar="NAME|FILE", show_default="the one that fits the service",
+              help=f"Policy file, or a ready-made policy: {', '.join(READY_MADE)}.")  # fmt: skip
+@click.option("--listen", metavar="[HOST:]PORT", type=option_values.address,
+              show_default="127.0.0.1:17001, or the next free port",
+              help="Address on which the gate accepts the requests of clients.")  # fmt: skip
+@click.option("--peer", "peers", multiple=True, metavar="URL",
+              show_default="three embedded servers",
+              help="URL of your own Redis or Valkey server. Can be repeated.")  # fmt: skip
+def up(
+    service: Address | None, policy: str | None, listen: Address | None, peers: tuple[str, ...]
+) -> None:
+    """Put a gate in front of the service that listens on PORT of this machine.
+
+    The command runs three Redis peers, an authority and a sidecar until you press Ctrl-C. It keeps
+    keys, halts, the audit log and your options in the folder .epochgate, and continues with them at
+    the next start. In and below the current folder, other commands find this gate by themselves.
+
+    All keys are in one folder, so use this gate for trials and development. For production, use
+    `epochgate init`.
+    """
+    folder = _find_folder()
+    last = record.load(folder)
+    urls = option_values.peer_urls(peers) or last.peers
+    server = None if urls else _embedded_server()
+    address, found = _find_service(service, last, has_policy=bool(policy or last.policy))
+    if listen is not None and listen.port == address.port:
+        raise CliError(f"--listen: port {listen.port} is the service's; choose another", USAGE)
+    chosen = policy_choice.choose(folder, last, policy, found)
+    context_folder.create(folder, SETTINGS)
+    with gate_files.locked(folder):
+        gate_files.create_keys(folder, len(urls) or gate_files.EMBEDDED_PEERS)
+        gate_files.configure(folder, load_trust(folder / keys.TRUST_FILE), urls, listen)
+        policy_choice.write_files(folder, last, chosen, address, found)
+        is_recognised = policy is None and (last.is_recognised if last.policy else bool(found))
+        # With --policy, this policy also replaces one that the user has issued in the meantime.
+        signed = ("", last.signed[1]) if policy and last.signed else last.signed
+        now = Record(str(address), chosen, is_recognised, urls, signed)
+        now.save(folder)
+        with contextlib.suppress(KeyboardInterrupt):
+            _run(folder, now, server, found)
+    console.print_text("", f"The gate has ended. Its keys and state are kept in {folder}.")
+
+
+def _run(folder: Path, now: Record, server: Path | None, found: str | None) -> None:
+    policy_file = context_folder.shorten(policy_choice.policy_file(folder, now.policy))
+    files = loader.load(policy_file, loader.POLICY)[1], loader.load_routes(folder / ROUTES_FILE)
+    embedded = "" if server is None else "the peers, "
+    console.print_text(f"Starting {embedded}an authority and a sidecar ...", err=True)
+    with children.supervised(folder / "logs") as started:
+        gate = Gate(folder, now, started)
+        if server is not None:
+            gate.start_peers(server)
+        current = gate.start(files)
+        source = policy_file if current.plan.policy == files[0] else None
+        service = _describe_service(current.plan.routes, now.service, found)
+        report.print_summary(gate.url, service, current, source, folder)
+        gate.watch()
+
+
+def _describe_service(signed_routes: bytes, address: str, found: str | None) -> str:
+    table = canonical.load(signed_routes, routes.RouteTableBody, routes.MAX_BYTES)
+    upstreams = [str(Address(one.host, one.port)) for one in table.upstreams.values()]
+    if address not in upstreams:
+        return f"{', '.join(upstreams)}, as the signed route table says (not {address})"
+    return f"http://{address}" + (f", recognised as {READY_MADE[found].service}" if found else "")
+
+
+def _find_folder() -> Path:
+    found = context_folder.locate(click.get_current_context().meta.get(CONTEXT_OPTION))
+    folder = context_folder.shorten(found or Path(context_folder.NAME))
+    context_folder.require_private(folder)
+    if (folder / context_folder.FILE).exists():
+        console.print_text(f"context: {folder.resolve()}", err=True)
+        if context_folder.read(folder).settings.authority != SETTINGS.authority:
+            raise CliError(
+                f"up: {folder} belongs to a deployment that `epochgate up` did not create; run the "
+                "command in another folder, or add --context ANOTHER_FOLDER",
+                USAGE,
+            )
+    return folder
+
+
+def _embedded_server() -> Path:
+    try:
+        return processes.valkey_server()
+    except CliError as error:
+        raise CliError(f"up: no --peer URL is given, and {error.message}", UNAVAILABLE) from None
+
+
+def _find_service(
+    given: Address | None, last: Record, *, has_policy: bool
+) -> tuple[Address, str | None]:
+    """Return the address of the service, and the policy that fits it."""
+    if given is None and not last.service:
+        raise click.UsageError("give the port of your service, as in: epochgate up 8000")
+    given = given or units.address(last.service)
+    candidates = [Address(host, given.port) for host in _loopback_hosts(given.host)]
+    for address in candidates:
+        if processes.listens(address.port, address.host):
+            return address, recognition.recognise(address)
+    problem = f"nothing listens on {candidates[0]}"
+    if not has_policy:
+        advice = "start your service first, or add --policy to start the gate without it"
+        raise CliError(f"up: {problem}; {advice}", UNAVAILABLE)
+    console.print_text(f"warning: {problem}; clients get status 502 until it starts", err=True)
+    return candidates[0], None
+
+
+def _loopback_hosts(host: str) -> tuple[str, ...]:
+    with contextlib.suppress(ValueError):
+        parsed = ipaddress.ip_address(host)
+        if parsed.is_unspecified or host == processes.HOST:
+            return processes.HOST, "::1"  # some servers for `localhost` listen only on IPv6
+        if parsed.is_loopback:
+            return (host,)
+    raise click.UsageError(
+        f"{host} is not a loopback address; run the command on the machine of the service"
+    )

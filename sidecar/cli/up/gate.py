@@ -1,0 +1,122 @@
+"""Run the peers, the authority and the sidecar of a gate whose files have been written."""
+
+import contextlib
+import os
+import time
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from sidecar import clock
+from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.cli.context import folder as context_folder
+from sidecar.cli.context.values import Values
+from sidecar.cli.http_client import local_url
+from sidecar.cli.local_fleet import processes
+from sidecar.cli.options.peer_options import PeerOptions, load_keys
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.cli.status import fetch_state
+from sidecar.cli.up import gate_epoch, report
+from sidecar.cli.up.children import Children
+from sidecar.cli.up.gate_epoch import GateEpoch
+from sidecar.cli.up.gate_files import AUTHORITY_FILE, PEER_FILE, SIDECAR_FILE
+from sidecar.cli.up.record import Record
+from sidecar.config import read
+from sidecar.config.traffic import Address
+from sidecar.core import canonical
+from sidecar.core.instant import boot_after, ms_until
+
+OPEN_MS = 20_000  # after this time, the command reports why the gate is still closed
+WATCH_S = 0.25
+
+
+class Gate:
+    """The running parts of a gate.
+
+    Attributes:
+        url: The address for clients.
+    """
+
+    def __init__(self, folder: Path, record: Record, children: Children) -> None:
+        self._folder, self._record, self._children = folder, record, children
+        self._target = PeerOptions(None, folder / AUTHORITY_FILE, ()).resolve()
+        config = read.read_sidecar(folder / SIDECAR_FILE, os.environ).config
+        inbound = config.proxy.inbound
+        self.url = local_url(inbound) if isinstance(inbound, Address) else str(inbound)
+        self._status_url = local_url(config.status)
+
+    def start_peers(self, server: Path) -> None:
+        """Start the embedded peers, and wait until they listen."""
+        started = []
+        for address in self._target.addresses:
+            data = self._folder / "state" / f"peer-{address.id}"
+            data.mkdir(parents=True, exist_ok=True)
+            child = self._children.start(
+                f"peer-{address.id}", server, self._folder.absolute() / PEER_FILE,
+                "--bind", processes.HOST, "--port", str(address.port), "--dir", data,
+                # A short file is loaded quickly at the next start.
+                "--auto-aof-rewrite-min-size", "4mb",
+            )  # fmt: skip
+            started.append(child)
+        for child in started:
+            child.wait_for("its data", partial(_has_printed, child, "Ready to accept connections"))
+
+    def start(self, files: tuple[bytes, bytes]) -> GateEpoch:
+        """Start the authority and the sidecar, sign an epoch if necessary, and wait for a lease.
+
+        Raises:
+            CliError: a process has ended, or the epoch could not be signed.
+        """
+        self._children.start_role("authority", self._folder / AUTHORITY_FILE)
+        sidecar = self._children.start_role("sidecar", self._folder / SIDECAR_FILE)
+        values = Values(context_folder.read(self._folder))
+        job = partial(
+            gate_epoch.ensure, trust=self._target.trust, files=files, signed=self._record.signed,
+            load_keys=lambda: load_keys(values.keys("epoch")),
+        )  # fmt: skip
+        try:
+            current = self._target.run(job)
+        except CeremonyError as error:
+            self._children.check_running()
+            raise CliError(f"up: {error}", console.BAD_DATA) from None
+        self._record.signed = canonical.digest(files[0]), canonical.digest(files[1])
+        self._record.save(self._folder)
+        deadline = boot_after(clock.now().boot, OPEN_MS)
+
+        def has_settled() -> bool:
+            if (state := self._read_state()) is None:
+                return False
+            has_epoch = (state["epoch"] or {}).get("seq", 0) >= current.epoch.seq
+            is_halted = state["state"] in ("halted", "quarantined")
+            is_late = ms_until(deadline, clock.now().boot) <= 0
+            return is_late or is_halted or (has_epoch and state["reason"] is None)
+
+        sidecar.wait_for("its status port", has_settled)
+        return current
+
+    def watch(self) -> None:
+        """Print each change of the state and each warning, until the command is interrupted.
+
+        Raises:
+            CliError: a process has ended.
+        """
+        shown = ""
+        with self._children.started[-1].log.open("rb") as log:
+            while True:
+                state = self._read_state()
+                if state is not None and (line := report.describe_state(state)) != shown:
+                    console.print_text(shown := line)
+                for warning in report.new_warnings(log):
+                    console.print_text(warning, err=True)
+                time.sleep(WATCH_S)
+
+    def _read_state(self) -> dict[str, Any] | None:
+        self._children.check_running()
+        with contextlib.suppress(CliError):
+            return fetch_state(self._status_url)
+        return None
+
+
+def _has_printed(child: processes.Process, text: str) -> bool:
+    return any(text in line for line in child.lines())

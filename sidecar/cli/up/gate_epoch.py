@@ -1,0 +1,89 @@
+"""Sign the epoch of the gate at its first start, after its files changed, and before it expires.
+
+An epoch that the user issued in the meantime stays in force. Only a file that has changed since the
+last start replaces its part of that epoch.
+"""
+
+import asyncio
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from sidecar.authority.signing import object_signer, peer_objects
+from sidecar.authority.signing.epoch_plan import FIRST_LIFE_MS, EpochPlan
+from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.cli.epoch.newest import NewestEpoch, find_newest
+from sidecar.core import canonical
+from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.trust import Trust
+from sidecar.signer import Signer
+from sidecar.sync.redis_client import Peer
+
+RESTORE_S = 20
+POLL_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class GateEpoch:
+    """The newest epoch, its content, and whether this start has signed it."""
+
+    epoch: Epoch
+    plan: EpochPlan
+    is_new: bool
+
+
+async def ensure(
+    peers: Sequence[Peer],
+    trust: Trust,
+    files: tuple[bytes, bytes],
+    signed: tuple[str, str] | None,
+    load_keys: Callable[[], Sequence[Signer]],
+) -> GateEpoch:
+    """Return the newest epoch, after signing a new one if necessary.
+
+    Args:
+        peers: Connections to the peers.
+        trust: The trust document to start from.
+        files: The built policy and route table.
+        signed: Their digests at the last start; None at the first start.
+        load_keys: Returns the epoch keys.
+
+    Raises:
+        CeremonyError: no epoch can be signed or published.
+    """
+    before = await (find_newest(peers, trust) if signed is None else _restored(peers, trust))
+    if before.epoch is None or (kept := before.plan) is None:
+        plan = EpochPlan(*files, life_ms=FIRST_LIFE_MS)
+    else:
+        policy, routes = (
+            old if canonical.digest(new) in (signed or ()) else new
+            for old, new in zip((kept.policy, kept.routes), files, strict=True)
+        )
+        plan = replace(kept, policy=policy, routes=routes)
+        if plan == kept and before.epoch.predicate.not_after - before.now > kept.life_ms // 2:
+            return GateEpoch(before.epoch, kept, is_new=False)
+        plan = replace(plan, removes=object_signer.list_removals(plan, before.epoch, before.blobs))
+    plan = replace(plan, reason="epochgate up")
+    epoch, raw = object_signer.make_epoch(plan, before.trust, before.epoch, load_keys(), before.now)
+    commands = peer_objects.epoch_commands(before.trust, epoch, raw, plan.blobs)
+    results = await peer_objects.publish(peers, commands)
+    if list(results.values()).count(peer_objects.OK) < before.trust.body.quorum.w:
+        answers = ", ".join(f"{peer}: {result}" for peer, result in results.items())
+        raise CeremonyError(f"too few peers stored epoch {epoch.seq} ({answers})")
+    return GateEpoch(epoch, plan, is_new=True)
+
+
+async def _restored(peers: Sequence[Peer], trust: Trust) -> NewestEpoch:
+    """Wait until the peers have an epoch. If they lost their data, the authority writes it again.
+
+    Signing a second first epoch instead would quarantine the sidecar.
+    """
+    try:
+        async with asyncio.timeout(RESTORE_S):
+            while None in (newest := await find_newest(peers, trust)).blobs:  # noqa: ASYNC110
+                await asyncio.sleep(POLL_S)
+    except TimeoutError:
+        raise CeremonyError(
+            "the peers have lost the epoch, and the authority has not restored it; run the command "
+            "in a new folder to start again with new keys"
+        ) from None
+    return newest

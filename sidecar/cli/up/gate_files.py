@@ -1,0 +1,162 @@
+"""Write the keys and configurations of the gate, and choose its ports.
+
+A later start changes only the addresses in the configurations, so that other settings which the
+user has added stay in force.
+"""
+
+import contextlib
+import errno
+import fcntl
+import os
+import shutil
+import socket
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from sidecar import saved_text
+from sidecar.cli.local_fleet import configuration, processes
+from sidecar.cli.output.console import CONFIGURATION, UNAVAILABLE, USAGE, CliError
+from sidecar.cli.scaffold import accounts, keys, specs
+from sidecar.cli.scaffold.specs import HOST, INBOUND
+from sidecar.cli.up.record import start_over
+from sidecar.config import read
+from sidecar.config.keys import AUTHORITY, SIDECAR
+from sidecar.config.traffic import Address
+from sidecar.core.objects.trust import Trust
+from sidecar.randomness import fresh_bytes
+
+AUTHORITY_FILE, SIDECAR_FILE, PEER_FILE = "authority.yaml", "sidecar.yaml", "peer.conf"
+EMBEDDED_PEERS = 3
+_USUAL_PORTS = (specs.SIDECAR_STATUS, specs.AUTHORITY_STATUS, specs.AUTHORITY_PUBLIC)
+
+
+@contextlib.contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """Make sure that only one gate uses the folder during the block.
+
+    Raises:
+        CliError: another one is running.
+    """
+    with (folder / "up.pid").open("a+") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            file.seek(0)
+            raise CliError(
+                f"up: the gate in {folder} is already running as process {file.read().strip()}; "
+                "end it, or start a second gate with --context ANOTHER_FOLDER",
+                UNAVAILABLE,
+            ) from None
+        file.truncate(0)
+        file.write(f"{os.getpid()}\n")
+        file.flush()
+        yield
+
+
+def create_keys(folder: Path, peers: int) -> None:
+    """Create the keys and the trust document, unless they exist.
+
+    Raises:
+        CliError: the trust document of a gate that has run is missing.
+    """
+    if (folder / keys.TRUST_FILE).exists():
+        return
+    if (folder / "state").exists():
+        problem = f"{folder / keys.TRUST_FILE} is missing; restore it, or {start_over(folder)}"
+        raise CliError(f"up: {problem}", CONFIGURATION)
+    shutil.rmtree(folder / keys.FOLDER, ignore_errors=True)  # of an interrupted first start
+    # Several gates can share the user's own peers, because each has its own domain.
+    keys.create(folder, f"local-{fresh_bytes(4).hex()}", peers)
+
+
+def configure(folder: Path, trust: Trust, peers: Sequence[str], listen: Address | None) -> None:
+    """Write the configurations with ports that are free now.
+
+    Args:
+        folder: The folder of the gate.
+        trust: Its trust document.
+        peers: URLs of the user's own peers; empty for embedded ones.
+        listen: The value of --listen.
+
+    Raises:
+        CliError: the address for clients is taken, or the number of peers has changed.
+    """
+    count, domain = trust.body.quorum.n, trust.domain
+    if peers and len(peers) != count:
+        problem = f"the trust document of this gate requires {count} peers"
+        raise CliError(f"--peer: {problem}; {start_over(folder)}", USAGE)
+    earlier_inbound, earlier_ports = _earlier_addresses(folder)
+    inbound = _choose_inbound(listen or earlier_inbound)
+    ports = processes.free_ports(len(_USUAL_PORTS) + count)
+    preferred = earlier_ports or (_USUAL_PORTS if inbound.port == INBOUND.port else ())
+    for index, port in enumerate(preferred[: len(ports)]):
+        if port and port not in (inbound.port, *ports) and not _bind_error(Address(HOST, port)):
+            ports[index] = port
+    sidecar_status, authority_status, public, *peer_ports = ports
+    urls = peers or [f"redis://{HOST}:{port}" for port in peer_ports]
+    readers, writers = (
+        specs.peer_entries(urls, domain, None if peers else account)
+        for account in (accounts.READER, accounts.WRITER)
+    )
+    if not peers:
+        accounts.create_passwords(folder)
+        (folder / PEER_FILE).write_text(accounts.server_configuration(folder, domain))
+    sidecar = specs.sidecar("model", "local", readers, inbound, sidecar_status)
+    # No load balancer has to notice the end, and Ctrl-C must not wait for streams.
+    sidecar["drain"] = {"delay": "0ms", "timeout": "0ms"}
+    _update(folder / SIDECAR_FILE, SIDECAR, sidecar)
+    _update(
+        folder / AUTHORITY_FILE, AUTHORITY, specs.authority(1, writers, authority_status, public)
+    )
+
+
+def _earlier_addresses(folder: Path) -> tuple[Address | None, tuple[int, ...]]:
+    if not all((folder / name).exists() for name in (SIDECAR_FILE, AUTHORITY_FILE)):
+        return None, ()
+    sidecar = read.read_sidecar(folder / SIDECAR_FILE, {}, files=False).config
+    authority = read.read_authority(folder / AUTHORITY_FILE, {}, files=False).config
+    listeners = (sidecar.status, authority.status, authority.public or Address(HOST, 0))
+    ports = (*(one.port for one in listeners), *(peer.port for peer in authority.peers))
+    return sidecar.proxy.inbound if isinstance(sidecar.proxy.inbound, Address) else None, ports
+
+
+def _choose_inbound(fixed: Address | None) -> Address:
+    """Return the address for clients. Once clients know it, it changes only on request."""
+    usual = [Address(HOST, port) for port in range(INBOUND.port, specs.SIDECAR_STATUS)]
+    candidates = usual if fixed is None else [fixed]
+    for candidate in candidates:
+        if not _bind_error(candidate):
+            return candidate
+    problem = f"cannot listen on {candidates[0]}: {_bind_error(candidates[0])}"
+    raise CliError(f"up: {problem}; choose another port with --listen PORT", UNAVAILABLE)
+
+
+def _bind_error(address: Address) -> str | None:
+    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+    try:
+        socket.create_server((address.host, address.port), family=family).close()
+    except OSError as error:
+        return "the port is in use" if error.errno == errno.EADDRINUSE else str(error)
+    return None
+
+
+def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:
+    if file.exists():
+        # BaseLoader leaves all values as text, like the reader of configurations.
+        old = yaml.load(saved_text.decode(file.read_bytes()), yaml.BaseLoader)["spec"]  # noqa: S506
+        changes: dict[str, Any] = {
+            key: spec[key] for key in spec if key in ("listen", "sync", "peers")
+        }
+        if _peer_urls(old) == _peer_urls(spec):  # the user may have added passwords to them
+            changes = {"listen": spec["listen"]}
+        spec = configuration.merge(old, changes)
+        if spec == old:
+            return
+    configuration.write(file, kind, "local", spec)
+
+
+def _peer_urls(spec: dict[str, Any]) -> list[str]:
+    return [peer["url"] for peer in spec.get("sync", spec)["peers"]]

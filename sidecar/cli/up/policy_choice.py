@@ -1,0 +1,114 @@
+"""Choose the policy of the gate, and keep its files up to date without losing the user's edits."""
+
+import itertools
+from pathlib import Path
+
+from sidecar import saved_text
+from sidecar.cli.manifests import loader
+from sidecar.cli.output import console, questions
+from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import option_values, policies
+from sidecar.cli.scaffold.policies import ANY_SERVICE, POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.cli.up.record import Record
+from sidecar.config import units
+from sidecar.config.traffic import Address
+
+_NAMES = ", ".join(READY_MADE)
+
+
+def choose(folder: Path, record: Record, wanted: str | None, found: str | None) -> str:
+    """Return the name of a ready-made policy, or the full path of a file.
+
+    Args:
+        folder: The folder of the gate.
+        record: The choices of the last start.
+        wanted: The value of --policy.
+        found: The policy that fits the service, if the service was recognised.
+
+    Raises:
+        CliError: the user has to name a policy, or has named one that does not exist.
+    """
+    if wanted is not None:
+        return _resolve(wanted)
+    if record.is_recognised and found not in (None, record.policy):
+        if not _edited_files(folder, record):
+            return found or record.policy
+        console.print_text(
+            f"note: your edited policy stays, although the service has changed; to replace it, add "
+            f"--policy {found}", err=True,
+        )  # fmt: skip
+    if chosen := record.policy or found:
+        return chosen
+    if questions.can_ask():
+        console.print_text(
+            f"The service was not recognised. The policy {ANY_SERVICE} permits all requests.",
+            err=True,
+        )
+        return questions.ask(f"Policy ({_NAMES})", ANY_SERVICE, option_values.policy_name)
+    raise CliError(
+        f"up: the service was not recognised; add --policy with your own file or one of {_NAMES} "
+        f"({ANY_SERVICE} permits all requests)",
+        console.USAGE,
+    )
+
+
+def policy_file(folder: Path, policy: str) -> Path:
+    """Return the file with the policy that `choose` returned."""
+    return folder / POLICY_FILE if policy in READY_MADE else Path(policy)
+
+
+def write_files(
+    folder: Path, record: Record, policy: str, service: Address, found: str | None
+) -> None:
+    """Write the files for another policy, or lead the existing routes to another address."""
+    if policy in READY_MADE:
+        files = policies.files(policy, service)
+    elif (beside := Path(policy).with_suffix(".routes.yaml")).exists():
+        files = {ROUTES_FILE: policies.with_upstream(_read(beside), service)}
+    else:
+        files = {ROUTES_FILE: policies.files(found or ANY_SERVICE, service)[ROUTES_FILE]}
+    edited = _edited_files(folder, record)
+    for name, text in files.items():
+        file = folder / name
+        if not file.exists():
+            file.write_text(text)
+        elif policy != record.policy:
+            if name in edited and _read(file) != text:
+                _keep_copy(file)
+            file.write_text(text)
+        elif name == ROUTES_FILE and str(service) != record.service:
+            file.write_text(policies.with_upstream(_read(file), service))
+
+
+def _resolve(wanted: str) -> str:
+    if wanted.lower() in READY_MADE:
+        return wanted.lower()
+    if not Path(wanted).is_file():
+        raise CliError(f"--policy: {wanted!r} is neither a file nor one of {_NAMES}", console.USAGE)
+    loader.load(Path(wanted), loader.POLICY)
+    return str(Path(wanted).resolve())
+
+
+def _edited_files(folder: Path, record: Record) -> set[str]:
+    """Return the files that are not known to be plain copies of ready-made ones."""
+    copied = {}
+    if record.policy in READY_MADE:
+        copied = policies.files(record.policy, units.address(record.service))
+    return {
+        name
+        for name in (POLICY_FILE, ROUTES_FILE, policies.CASES_FILE)
+        if (folder / name).exists() and _read(folder / name) != copied.get(name)
+    }
+
+
+def _keep_copy(file: Path) -> None:
+    copies = (file.with_suffix(f".old-{number}.yaml") for number in itertools.count(1))
+    copy = file.rename(next(one for one in copies if not one.exists()))
+    console.print_text(f"note: the previous {file.name} is now {copy}", err=True)
+
+
+def _read(file: Path) -> str:
+    try:
+        return saved_text.decode(file.read_bytes())
+    except ValueError as error:
+        raise CliError(f"{file}: {error}", console.CONFIGURATION) from None

@@ -1,0 +1,52 @@
+"""What `epochgate up` remembers from one start to the next."""
+
+from pathlib import Path
+
+import msgspec
+
+from sidecar import atomic_file, saved_text
+from sidecar.cli.output.console import CONFIGURATION, CliError
+
+FILE = "up.json"
+
+
+class Record(msgspec.Struct):
+    """The choices of the last start.
+
+    Attributes:
+        service: Address of the service.
+        policy: Name of the ready-made policy, or the full path of the user's own file.
+        is_recognised: Whether the command picked the policy, and not the user.
+        peers: URLs of the user's own peers; empty if they are embedded.
+        signed: Digests of the policy and the route table that the command signed last. An empty
+            digest makes the next start sign the file again.
+    """
+
+    service: str = ""
+    policy: str = ""
+    is_recognised: bool = False
+    peers: tuple[str, ...] = ()
+    signed: tuple[str, str] | None = None
+
+    def save(self, folder: Path) -> None:
+        """Write the record to the folder of the gate."""
+        atomic_file.replace(folder / FILE, msgspec.json.encode(self))
+
+
+def load(folder: Path) -> Record:
+    """Return the record of a gate, or an empty one before its first start.
+
+    Raises:
+        CliError: the file is damaged.
+    """
+    try:
+        return msgspec.json.decode(saved_text.decode((folder / FILE).read_bytes()), type=Record)
+    except FileNotFoundError:
+        return Record()
+    except (ValueError, msgspec.DecodeError) as error:
+        raise CliError(f"{folder / FILE}: {error}; {start_over(folder)}", CONFIGURATION) from None
+
+
+def start_over(folder: Path) -> str:
+    """Return the advice for a gate that cannot continue."""
+    return f"to start again with new keys and a new audit log, move {folder} away"

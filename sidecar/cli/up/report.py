@@ -1,0 +1,118 @@
+"""Print where the gate is, what it permits and what to try, and then how its state changes."""
+
+import json
+import shutil
+import textwrap
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, BinaryIO
+
+from sidecar.cli.output import console
+from sidecar.cli.output.next_command import format_command
+from sidecar.cli.output.trust_document import format_time
+from sidecar.cli.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
+from sidecar.cli.up.gate_epoch import GateEpoch
+from sidecar.core import canonical
+from sidecar.core.rules import policy, routes
+from sidecar.core.rules.policy_body import PolicyBody, RuleBody
+
+RULES_SHOWN = 12
+# The state of the gate shows the first three. The others are normal on a developer's machine.
+_QUIET_EVENTS = ("gate_state", "hold", "order", "state_created", "connections_lowered")
+_LABEL = 12  # columns
+
+
+def print_summary(
+    url: str, service: str, current: GateEpoch, policy_file: Path | None, folder: Path
+) -> None:
+    """Print the summary of a gate that has started.
+
+    Args:
+        url: The address for clients.
+        service: A description of the service.
+        current: The epoch in force.
+        policy_file: The file with the policy of this epoch, if it is known.
+        folder: The folder of the gate.
+    """
+    body = canonical.load(current.plan.policy, PolicyBody, policy.MAX_BYTES)
+    permits = [rule for rule in body.rules if rule.action == "permit"]
+    exempt = b" ".join(routes.parse(current.plan.routes).exempt).decode()
+    observes = current.plan.enforcement == "observe" or policy.parse(current.plan.policy).observes
+    origin = "signed now" if current.is_new else "kept from the last start"
+    ends = format_time(current.epoch.predicate.not_after)
+    console.print_text()
+    _print_row("Gate", f"{url} (give this address to your clients)")
+    _print_row("Service", service)
+    _print_row("Policy", f"{body.name}, from {policy_file or 'the epoch that you issued'}")
+    _print_row("Permitted", *_describe_rules(permits))
+    if exempt:
+        _print_row("Exempt", f"GET {exempt} (also while the gate is closed)")
+    if observes:
+        _print_row("Observed", "all other requests, which are recorded and forwarded")
+    _print_row("Epoch", f"{current.epoch.seq}, {origin}, valid until {ends}")
+    _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
+    console.print_text(
+        "", "Try these in another terminal, in this folder:",
+        f"  {_example(body.name, permits).request(url)}",
+        f"  {format_command('halt', '--reason', 'test', repeat=())}",
+        f"  {format_command('clear', repeat=())}",
+        "", "Ctrl-C ends the gate, but not your service.",
+    )  # fmt: skip
+
+
+def describe_state(state: Mapping[str, Any]) -> str:
+    """Return one line about the answer of the sidecar's status port."""
+    clear = format_command("clear", repeat=())
+    halts = [halt for halt in state["halts"] if halt["stops"] != "nothing"]
+    if state["reason"] is None:
+        parts = ", ".join(f"{halt['scope']}:{halt['value']}" for halt in halts)
+        return f"The gate is open, except for {parts}." if parts else "The gate is open."
+    advice = f"To resume: {clear}" if halts else f"See: epochgate explain {state['reason']}"
+    return f"The gate is closed: {state['title']} ({state['reason']}). {advice}"
+
+
+def new_warnings(log: BinaryIO) -> Iterator[str]:
+    """Yield the warnings and errors that the sidecar has logged since the last call."""
+    for line in log:
+        try:
+            entry = json.loads(line)
+        except ValueError:
+            continue
+        level, event = entry.pop("level", None), entry.pop("event", None)
+        if level in ("warning", "error") and event not in _QUIET_EVENTS:
+            advice = entry.pop("advice", "")
+            details = " ".join(f"{key}={value}" for key, value in entry.items() if key != "ts")
+            yield f"{level}: {event}: {entry.get('message', details)}. {advice}".rstrip()
+
+
+def _describe_rules(permits: list[RuleBody]) -> Iterator[str]:
+    for rule in permits[:RULES_SHOWN]:
+        methods = "|".join(rule.methods) or "any method:"
+        has_conditions = bool(rule.headers or rule.conditions or rule.validations)
+        yield f"{methods} {' '.join(rule.paths)}" + " (with conditions)" * has_conditions
+    if len(permits) > RULES_SHOWN:
+        yield f"and what {len(permits) - RULES_SHOWN} more rules permit"
+    if not permits:
+        yield "nothing"
+
+
+def _example(name: str, permits: list[RuleBody]) -> ReadyMade:
+    paths = [(path, rule.methods) for rule in permits for path in rule.paths]
+    if name in READY_MADE and READY_MADE[name].path in dict(paths):
+        return READY_MADE[name]
+    for path, methods in paths:
+        if "*" not in path and (not methods or "GET" in methods):
+            return ReadyMade("", path)
+    for path, methods in paths:
+        if "POST" in methods:
+            return ReadyMade("", path.replace("*", "x"), curl_options=("-d", "{}"))
+    return READY_MADE[ANY_SERVICE]
+
+
+def _print_row(label: str, *texts: str) -> None:
+    width = max(40, min(100, shutil.get_terminal_size((100, 0)).columns) - _LABEL - 2)
+    wrapper = textwrap.TextWrapper(
+        width, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
+    )
+    for index, line in enumerate(line for text in texts for line in wrapper.wrap(text)):
+        console.print_text(f"  {'' if index else label:<{_LABEL}}{line}")

@@ -1,0 +1,102 @@
+"""`epochgate up` with real processes: what it prints works, and its state survives restarts."""
+
+import json
+import re
+import shutil
+
+import pytest
+
+from tests.paths import ROOT
+from tests.walkthroughs.terminal import free_port_range
+
+STARTED = "The gate is .*\n"
+MODELS = "curl -si http://127.0.0.1:17001/v1/models"
+PERMIT = "x-epochgate-decision: permit"
+LISTENERS = "ss -Hltn | wc -l"
+
+
+@pytest.mark.parametrize("system", ["linux", "macos"])
+def test_the_printed_commands_work_and_a_halt_survives_a_restart(isolated, tmp_path, system):
+    isolated.serve(8000)
+    (tmp_path / "yaml.py").write_text("raise SystemExit('a file of the project was imported')")
+    if system == "macos":
+        isolated.run(f"export PYTHONPATH={ROOT}/tests/walkthroughs/macos:$PYTHONPATH")
+    pid, output = isolated.start("epochgate up 8000", STARTED)
+    request, halt, clear = re.findall(r"^  ((?:curl|epochgate) .*)", output, re.MULTILINE)[:3]
+    assert (halt, clear) == ("epochgate halt --reason test", "epochgate clear")
+    assert "recognised as an OpenAI-compatible server" in output
+    assert "/v1/chat/completions" in output
+    assert PERMIT in isolated.run(request)
+    assert (tmp_path / ".epochgate").stat().st_mode & 0o777 == 0o700
+    assert ".epochgate" not in isolated.run("git init -q . && git status --porcelain")
+    assert "already running" in isolated.attempt("epochgate up 8000")[1]
+    isolated.run(f"mkdir below && cd below && {halt}")
+    isolated.until(request, "EG901")
+    assert isolated.end(pid, "INT") == 0
+    assert isolated.run(LISTENERS) == "1\n"
+
+    pid, output = isolated.start("epochgate up", STARTED)
+    assert "1, kept from the last start" in output
+    assert "To resume: epochgate clear" in output
+    assert "EG901" in isolated.run(request)
+    isolated.run(clear)
+    isolated.until(request, PERMIT)
+    assert isolated.end(pid, "TERM") == 0
+    assert "the 0 records after the checkpoint" in isolated.run("epochgate audit verify")
+
+
+def test_a_killed_gate_leaves_no_process_and_continues_without_its_peers_data(isolated, tmp_path):
+    isolated.serve(8000)
+    pid, _ = isolated.start("epochgate up 8000", STARTED)
+    isolated.end(pid, "KILL")
+    isolated.until("grep -ls 'run.[sa]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l", r"\A0\n")
+    for data in (tmp_path / ".epochgate/state").glob("peer-*"):
+        shutil.rmtree(data)
+    isolated.serve(17011)  # somebody else has taken the status port
+    _, output = isolated.start("epochgate up 8000", STARTED)
+    assert "1, kept from the last start" in output
+    assert PERMIT in isolated.run(MODELS)
+    assert "running" in isolated.run("epochgate status")
+
+
+def test_edits_are_signed_and_an_epoch_of_the_user_stays(isolated, tmp_path):
+    isolated.serve(8000)
+    isolated.serve(8001, {"v1/models": '{"data": [], "port": 8001}', "other": ""})
+    pid, _ = isolated.start("epochgate up 8000", STARTED)
+    isolated.run(f"epochgate epoch issue --policy {ROOT}/policies/http.yaml --remove policy:openai")
+    isolated.end(pid)
+
+    pid, output = isolated.start("epochgate up 8001", STARTED)
+    assert "http, from the epoch that you issued" in output
+    assert '"port": 8001' in isolated.run(MODELS)
+    isolated.end(pid)
+
+    policy = tmp_path / ".epochgate/policy.yaml"
+    policy.write_text(policy.read_text().replace("[/v1/models, /v1/models/*]", "[/other]"))
+    _, output = isolated.start("epochgate up", STARTED)
+    assert "403 Forbidden" in isolated.run(MODELS)
+    assert PERMIT in isolated.run(re.search(r"curl .*/other", output)[0])
+
+
+def test_an_expired_epoch_is_renewed_at_the_next_start(isolated):
+    isolated.serve(8000)
+    pid, _ = isolated.start("epochgate up 8000", STARTED)
+    isolated.run("epochgate epoch renew --not-after 10s")
+    isolated.until(MODELS, "503 Service")
+    isolated.end(pid)
+    _, output = isolated.start("epochgate up", STARTED)
+    assert "3, signed now" in output
+    assert "The gate is open" in output
+
+
+def test_own_peers_are_used_and_a_process_that_ends_is_reported(terminal, valkey, tmp_path):
+    port = free_port_range()
+    terminal.serve(port + 1)
+    command = f"epochgate up {port + 1} --listen {port} --peer 127.0.0.1:{valkey.port}"
+    pid, output = terminal.start(f"{command} --context elsewhere", STARTED)
+    assert "epochgate clear --context elsewhere" in output
+    shown = terminal.run("EPOCHGATE_CONTEXT=elsewhere epochgate epoch show -o json 2>/dev/null")
+    assert valkey.do("EXISTS", f"eg:{{{json.loads(shown)['domain']}}}:head")
+    sidecar = terminal.run(f"ps -o pid=,args= --ppid {pid} -ww | grep 'run sidecar'").split()[0]
+    assert terminal.attempt(f"kill -KILL {sidecar}; wait {pid}")[0] == 69
+    assert "up: sidecar has ended" in terminal.run("cat .terminal/job-*")
