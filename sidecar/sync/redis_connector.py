@@ -95,7 +95,7 @@ class Attempt:
         errors: list[tuple[Stage, PeerError]] = []
         for address in addresses:
             try:
-                connection = await self._connect(address, access)
+                connection = await self._connect_with_either_password(address, access)
             except PeerError as error:
                 errors.append((self._stage, error))
             except TimeoutError:
@@ -107,6 +107,16 @@ class Attempt:
                 self._resolver.confirm(address)
                 return connection
         return max(errors, key=lambda entry: entry[0])[1]
+
+    async def _connect_with_either_password(self, address: str, access: Access) -> Connection:
+        """Log in with the password as it is written, or else without the spaces around it."""
+        try:
+            return await self._connect(address, access)
+        except PeerError as error:
+            trimmed = access.trimmed()
+            if trimmed is None or error.fault is not PeerFault.DENIED:
+                raise
+        return await self._connect(address, trimmed)
 
     async def _connect(self, address: str, access: Access) -> Connection:
         """Connect to one IP address and log in."""

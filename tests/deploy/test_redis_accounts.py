@@ -27,9 +27,9 @@ CHANNEL = f"eg:{{{DOMAIN}}}:push"
 PASSWORDS = {"reader": "reads-only", "writer": "writes"}
 
 
-def render(folder: Path, domain: str = DOMAIN) -> str:
+def render(folder: Path, domain: str = DOMAIN, end: str = "\n", encoding: str = "utf-8") -> str:
     for user, password in PASSWORDS.items():
-        (folder / user).write_text(f"{password}\n")
+        (folder / user).write_text(password + end, encoding)
     with (DEPLOY / "redis" / "users.acl").open() as template:
         return subprocess.run(
             ["sh", DEPLOY / "redis" / "render.sh", domain, folder / "reader", folder / "writer"],
@@ -214,3 +214,8 @@ def test_peers_do_not_evict_keys() -> None:
     for line in ("maxmemory-policy noeviction", "appendonly yes", "protected-mode yes"):
         assert line in lines
     assert not [line for line in lines if line.startswith(("replicaof", "cluster-"))]
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_a_password_file_saved_on_windows_gives_the_same_accounts(tmp_path: Path, encoding) -> None:
+    assert render(tmp_path, end="\r\n \r\n", encoding=encoding) == render(tmp_path)

@@ -45,6 +45,19 @@ class _Connection(Connection):
         self._access = credentials.Access(None, None)
         self.username = user
 
+    async def on_connect_check_health(self, check_health: bool = True) -> None:  # noqa: FBT001, FBT002
+        """Log in with the password as it is written, or else without the spaces around it."""
+        try:
+            await super().on_connect_check_health(check_health)
+        except NoEntryError:
+            trimmed = self._access.trimmed()
+            if trimmed is None:
+                raise
+            await self.disconnect()
+            self.password = trimmed.secret
+            await super()._connect()  # type: ignore[no-untyped-call]
+            await super().on_connect_check_health(check_health)
+
     async def _connect(self) -> None:
         self._access = await self._login.current()
         self.password = self._access.secret

@@ -12,7 +12,7 @@ from typing import Any
 import click
 
 from sidecar.cli.intercept import nftables
-from sidecar.cli.options.common_options import EXISTING_FILE, output_option
+from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import FAILURE, PERMISSION, UNAVAILABLE, CliError, print_json, table
 from sidecar.config.field import LOOPBACK
@@ -41,7 +41,7 @@ _CONFIG = click.option(
     "intercept.",
 )
 _LOOPBACK = click.option(
-    "--loopback", type=click.Choice(LOOPBACK), show_default="intercept.loopback",
+    "--loopback", type=Word(LOOPBACK), show_default="intercept.loopback",
     help="Who may connect to the service directly on loopback. `strict` permits only processes "
          "of the sidecar's Linux user. `standard` permits all processes in the pod.",
 )  # fmt: skip
@@ -152,7 +152,7 @@ def remove() -> None:
 
 
 def _wanted_rules(path: Path, loopback: str | None) -> tuple[nftables.Line, ...]:
-    config = read_sidecar(path, os.environ).config
+    config = read_sidecar(path, os.environ, files=False).config
     chosen = config.intercept
     if not nftables.subtract_ranges(chosen.ports, chosen.exclude):
         message = "names no port; list the ports of the service, such as [8000]"
