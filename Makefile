@@ -18,7 +18,7 @@ PIP := $(PY) -m pip --disable-pip-version-check --no-input
 PROGRESS := SECONDS=0; while sleep 5 >/dev/null 2>&1 && kill -0 $$$$ 2>/dev/null; do \
   echo "  still running after $$SECONDS s"; done & disown; trap "kill $$!" EXIT;
 # Interpreters to try, first one that runs and is new enough wins. Override: make test PYTHON=/path
-PYTHON ?= python3.11 python3.12 python3.13 python3
+PYTHON ?= python3.11 python3.12 python3.13 python3.14 python3
 UV := uv==0.13.9
 COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 \
   --generate-hashes --no-emit-index-url --no-emit-find-links --no-annotate \
@@ -39,7 +39,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute lock venv clean
+  first-minute breakages lock venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -53,6 +53,9 @@ test: $(READY) ## run the tests (ARGS="tests/core -k lease")
 
 walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
+
+first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
+	@$(PY) -m tests.walkthroughs.first_minute $(ARGS)
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))
@@ -107,6 +110,9 @@ peers: $(READY) ## one of three peers fails in every way, under steady requests 
 
 mutants: $(READY) ## remove a module's conditions one by one; which tests notice (ARGS="sidecar/core/lease/quorum.py")
 	@$(PY) -m tests.mutants $(ARGS)
+
+breakages: $(READY) ## break copies of the product; the conformance checks must notice (ARGS=--subtle)
+	@$(PY) -m tests.conformance.breakages $(ARGS)
 
 interop: $(READY) ## let foreign implementations read what the audit log wrote (needs go, builds them)
 	@$(PY) -m tests.evidence interop $(ARGS)
