@@ -64,7 +64,7 @@ def test_given_options_replace_digests_and_the_others_stay() -> None:
 @pytest.mark.parametrize(
     "given",
     [
-        ("--code-sha256", ONE.replace("1", "A")),
+        ("--code-sha256", ONE.replace("1", "g")),
         ("--code-sha256", "1" * 63),
         ("--config-sha256", "sha256:" + ONE),
         ("--model", ONE),
