@@ -41,6 +41,7 @@ from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.issuer import Issuer
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import FleetSummary as Covered
+from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.peers.fault import PeerError
 from sidecar.signer import Signer
@@ -215,6 +216,11 @@ class IssuerDriver:
     def trust(self) -> Trust:
         """The trust document in force."""
         return self._issuer.trust
+
+    @property
+    def epoch(self) -> Epoch | None:
+        """The epoch that beats name, or None."""
+        return self._issuer.state.epoch
 
     @property
     def key(self) -> Signer:

@@ -16,20 +16,24 @@ from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.config import read
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.issuer.events import BeatEnded, Tell
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from sidecar.processes.parts.authority_witness import open_witness
 from sidecar.processes.parts.governance_log import RotatingGovernanceLog
 from sidecar.processes.parts.network import open_peers
 from sidecar.processes.parts.ports import listen
-from sidecar.processes.start import finish_start, load_verified_trust
+from sidecar.processes.start import begin_start, finish_start
 from sidecar.processes.start_error import StartError
 from sidecar.processes.system.signals import Shutdown
 from sidecar.signer import FileSigner
 from sidecar.telemetry import authority_metrics, logs, status_port
+from sidecar.telemetry.certificates import tls_servers
+from sidecar.telemetry.expiry_watch import ExpiryWatch
 from sidecar.telemetry.logs import Log
 
 START_TIMEOUT_MS = 2_000  # for a peer, while no beat waits for it
@@ -45,10 +49,12 @@ async def run_authority(path: Path) -> None:
         ConfigError, StartError, KeyFileError, StateError: the process cannot start; nothing was
             published.
     """
-    config = read.read_authority(path, os.environ).config
-    trust = load_verified_trust(config)
+    loaded = read.read_authority(path, os.environ)
+    start = begin_start(loaded)
+    config, trust = loaded.config, start.trust
     log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
     log.info(logs.STARTED, version=__version__, role="authority", domain=trust.domain)
+    start.log_warnings(log)
     paths = _key_paths(config)
     keys = {role: signer.load_own(file) for role, file in paths.items()}
     governance_log = None
@@ -84,9 +90,15 @@ async def _serve(
     routes: list[web.RouteDef],
     log: Log,
 ) -> None:
+    expiries = ExpiryWatch(
+        lambda: (driver.trust, driver.epoch, (driver.key.key_id,)),
+        tls_servers(config),
+        log,
+        clock.now,
+    )
     shutdown = finish_start(log)
     async with AsyncExitStack() as ports, asyncio.TaskGroup() as tasks:
-        runner = await listen(_status_app(driver, shutdown), config.status, log)
+        runner = await listen(_status_app(driver, expiries, shutdown), config.status, log)
         ports.push_async_callback(runner.cleanup)
         if config.public is not None:
             runner = await listen(public_port.build(routes), config.public, log, "public")
@@ -94,7 +106,10 @@ async def _serve(
         # After the ports, so that a start that fails leaves no record.
         if governance_log is not None:
             governance_log.start(tasks)
-        jobs = [tasks.create_task(job) for job in (driver.run(), key_files.watch(files, driver))]
+        jobs = [
+            tasks.create_task(job)
+            for job in (driver.run(), key_files.watch(files, driver), expiries.run())
+        ]
         await shutdown.requested.wait()
         for job in jobs:
             job.cancel()
@@ -103,13 +118,16 @@ async def _serve(
             governance_log.finish()
 
 
-def _status_app(driver: IssuerDriver, shutdown: Shutdown) -> web.Application:
+def _status_app(driver: IssuerDriver, expiries: ExpiryWatch, shutdown: Shutdown) -> web.Application:
+    def state() -> Mapping[str, object]:
+        rows = fleet.rows(driver.fleet, driver.covered_instances, clock.now())
+        figures = authority_metrics.state(driver.status, rows)
+        return {**figures, "beat_key": driver.key.key_id, "expiries": expiries.state()}
+
     return status_port.build(
         not_ready=lambda: None if driver.status.committed else Reason.NOT_SYNCED,
-        state=lambda: authority_metrics.state(
-            driver.status, fleet.rows(driver.fleet, driver.covered_instances, clock.now())
-        ),
-        metrics=authority_metrics.AuthorityMetrics(driver.status).render,
+        state=state,
+        metrics=authority_metrics.AuthorityMetrics(driver.status, expiries.entries).render,
         draining=shutdown.requested.is_set,
     )
 
@@ -138,8 +156,8 @@ async def _check_roles(
         return
     peers = tuple(open_peers(config.peers, START_TIMEOUT_MS).values())
     try:
-        _, results = await peer_objects.read_orders(peers, trust, clock.now().wall)
-        answering = [peer for peer in peers if results[peer.id] == peer_objects.OK]
+        _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(trust.domain),))
+        answering = peer_objects.answering(peers, results)
         with suppress(CeremonyError):  # of two contradictory documents, neither counts
             trust = await peer_objects.find_newest_trust(answering, trust, clock.now().wall)
     finally:
@@ -153,8 +171,7 @@ async def _check_roles(
         if key.key_id in trust.revoked:
             advice = "it was revoked, so "
         elif len(answering) < trust.body.quorum.r:
-            failed = ", ".join(f"{peer}: {why}" for peer, why in results.items())
-            advice = f"too few peers answered to find a newer one ({failed}); repair them, or "
+            advice = f"too few peers answered to find a newer one {explain_failures(results)}, or "
         raise StartError(
             f"{name} key: {_key_paths(config)[role]}: key {key.key_id[:16]} lacks the role {name} "
             f"in version {trust.version} of the trust document; {advice}name another key in "

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from sidecar.core.envelope import KeyId, PublicKey
+from sidecar.core.expiry import format_date
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import Condition
 from sidecar.core.issuer.state import SEQ_MAX, IssuerState
@@ -100,7 +101,9 @@ def refusal_conditions(
         Condition.KEY_RETIRED: ""
         if has_role
         else f"trust version {trust.version} retired key {key}",
-        Condition.KEY_EXPIRED: f"key {key} expires at {key_end} ms" if is_expired else "",
+        Condition.KEY_EXPIRED: f"key {key} expires at {format_date(key_end or 0)}"
+        if is_expired
+        else "",
         Condition.TOO_FEW_PEERS: f"{answered} of {need} peers answered" if too_few else "",
         # With too few replies it is not known whether there is an epoch.
         Condition.NO_EPOCH: (
@@ -119,7 +122,7 @@ def expiry_warning(trust: Trust, config: IssuerConfig, at: WallMs) -> str:
     key_end = _key_end(trust, config)
     if key_end is None or at < key_end - min(EXPIRING_MS, (key_end - trust.body.issued_at) // 10):
         return ""
-    return f"key {config.key_id[:16]} expires at {key_end} ms; add a new key to the trust document"
+    return f"key {config.key_id[:16]} expires at {format_date(key_end)}; renew or rotate it"
 
 
 def _key_end(trust: Trust, config: IssuerConfig) -> int | None:

@@ -76,6 +76,7 @@ class Issuer:
     Attributes:
         fleet: The sidecars that report.
         key_change: Takes a new beat key.
+        state: Numbers, epoch and orders; not to be changed from outside.
     """
 
     def __init__(
@@ -87,9 +88,9 @@ class Issuer:
     ) -> None:
         self.key_change = KeyChange(trust.domain, config)
         self._config = config
-        self._state = IssuerState(trust, config.key_id, state)
-        self._trust_search = TrustSearch(trust, self._state)
-        self._epoch_search = EpochSearch(trust, self._state)
+        self.state = IssuerState(trust, config.key_id, state)
+        self._trust_search = TrustSearch(trust, self.state)
+        self._epoch_search = EpochSearch(trust, self.state)
         self._reader = PeerViewReader(trust, config.key_id, config.public)
         keep_ms = max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms)
         self._tracker = tracker
@@ -127,7 +128,7 @@ class Issuer:
                 if self._progress.accept(event):
                     self._advance(now)
             case ev.Stored() | ev.StoreFailed():
-                is_latest = event.generation == self._state.generation
+                is_latest = event.generation == self.state.generation
                 if self._progress.phase is Phase.STORING and is_latest:
                     self._on_stored(event, now)
             case events.Signed() | events.SignFailed():
@@ -212,29 +213,29 @@ class Issuer:
         for own in (view.own for view in self._views.values() if view.own is not None):
             self._observe_own_beat(own)
         orders = [order for view in self._views.values() for order in view.orders]
-        if self._state.add_orders(orders):
-            self._set_condition(Condition.HALTS_CHANGED, f"{self._state.halts.seq} orders")
+        if self.state.add_orders(orders):
+            self._set_condition(Condition.HALTS_CHANGED, f"{self.state.halts.seq} orders")
         self._epoch_search.begin(frozenset(view.head_sha256 for view in self._views.values()))
         self._fetch_epochs(now)
 
     def _change_key(self, now: Now) -> None:
         if self.key_change.take(self.trust, self._progress.replies.values(), now.wall):
             self._config = config = self.key_change.config
-            self._state.change_issuer(config.key_id)
+            self.state.change_issuer(config.key_id)
             self._reader = PeerViewReader(self.trust, config.key_id, config.public)
             self._proofs = ReportProofs(self.trust.domain, config.key_id)
             self._set_condition(Condition.KEY_ADOPTED, f"beat key {config.key_id[:16]}")
         self._set_condition(Condition.KEY_PENDING, self.key_change.pending)
 
     def _observe_own_beat(self, own: Beat) -> None:
-        conflict = self._state.find_beat_conflict(own)
+        conflict = self.state.find_beat_conflict(own)
         if conflict is not None:
             detail = f"a peer holds another beat with the number {own.seq} of this authority"
             self._set_condition(Condition.STREAM_FORKED, detail)
             self._conflict = conflict
         if self._tracker is not None:
             self._tracker.observe_own_beat(own.body.gov_log)
-        if self._state.observe_own_beat(own):
+        if self.state.observe_own_beat(own):
             detail = f"a peer holds beat {own.seq} of this authority; the next number is higher"
             self._set_condition(Condition.STREAM_AHEAD, detail)
 
@@ -251,25 +252,25 @@ class Issuer:
         has_quorum = len(self._views) >= self.trust.body.quorum.r
         for condition, detail in self._epoch_search.finish(has_quorum=has_quorum):
             self._set_condition(condition, detail)
-        active = self._state.halts.active
+        active = self.state.halts.active
         self._set_condition(Condition.HALTED, ", ".join(order.body.halt_id for order in active))
         self._store_state(now)
 
     def _store_state(self, now: Now) -> None:
-        if not self._state.must_store:
+        if not self.state.must_store:
             self._adopt_trust_or_repair(now)
             return
         self._progress.phase = Phase.STORING
-        body = self._state.encode()
-        self._commands.append(ev.Store(self._state.generation, body))
+        body = self.state.encode()
+        self._commands.append(ev.Store(self.state.generation, body))
 
     def _on_stored(self, event: ev.Stored | ev.StoreFailed, now: Now) -> None:
         if isinstance(event, ev.Stored):
-            self._state.on_stored()
+            self.state.on_stored()
             self._set_condition(Condition.STORE_FAILED, "")
             self._adopt_trust_or_repair(now)
         else:
-            self._state.on_store_failed()
+            self.state.on_store_failed()
             self._set_condition(
                 Condition.STORE_FAILED, "the state can't be stored, so no beat is issued"
             )
@@ -286,7 +287,7 @@ class Issuer:
         self._read_peers(now)
 
     def _repair_peers(self, now: Now) -> None:
-        context = (self._state, self._epoch_search.store, self._epoch_search.candidates.older)
+        context = (self.state, self._epoch_search.store, self._epoch_search.candidates.older)
         writes = {
             peer: (*self._trust_repairs[peer], *repair_commands(self.trust.domain, view, *context))
             for peer, view in self._views.items()
@@ -301,7 +302,7 @@ class Issuer:
             self._sign_or_end(now)
             return
         self._progress.phase = Phase.RECORDING
-        entries = self._tracker.take_new_entries(self._state, [*self._conflicts, self._conflict])
+        entries = self._tracker.take_new_entries(self.state, [*self._conflicts, self._conflict])
         self._commands.append(events.Record(entries))
 
     def _on_recorded(self, event: events.Recorded | events.RecordFailed, now: Now) -> None:
@@ -319,16 +320,16 @@ class Issuer:
 
     def _sign_beat(self) -> None:
         head = self._tracker.head if self._tracker else None
-        current, trust, issued_at = self._state.epoch, self.trust, self._issued_at
+        current, trust, issued_at = self.state.epoch, self.trust, self._issued_at
         assert current is not None, "checked by _is_beat_refused"
         trust_ref = TrustRef(version=trust.version, sha256=trust.sha256)
-        self._tree = self.fleet.build_tree(current, trust_ref, self._state.halts)
+        self._tree = self.fleet.build_tree(current, trust_ref, self.state.halts)
         self._beat = build_beat(
-            trust, self._config, self._state, current, self._tree.summary, issued_at, head=head
+            trust, self._config, self.state, current, self._tree.summary, issued_at, head=head
         )
         payload = canonical.dump(self._beat)
         self._beat_sha256 = canonical.digest(payload)
-        self._state.use_number(self._beat_sha256)
+        self.state.use_number(self._beat_sha256)
         self._progress.phase = Phase.SIGNING
         self._commands.append(events.Sign(beat.PAYLOAD_TYPE, payload))
 
@@ -374,7 +375,7 @@ class Issuer:
         self._set_condition(Condition.KEY_EXPIRING, warning)
         self._set_condition(Condition.TRUST_CONFLICT, str(self._trust_search.conflict or ""))
         replies = len(self._views)
-        refusals = refusal_conditions(self.trust, self._config, self._state, replies, now.wall)
+        refusals = refusal_conditions(self.trust, self._config, self.state, replies, now.wall)
         for condition, detail in refusals.items():
             self._set_condition(condition, detail)
         return any(refusals.values()) or any(self._conflicts)

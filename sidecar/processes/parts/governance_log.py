@@ -95,7 +95,7 @@ class GovernanceLog:
         """Return the folder of the published files."""
         return self._folder / TILES
 
-    def write_start(self, _trust: object = None) -> None:
+    def write_start(self) -> None:
         """Write the first record of this process."""
         self._recorder.record_state_change("start", {"version": __version__}, clock.now())
 
