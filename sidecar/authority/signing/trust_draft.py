@@ -111,6 +111,11 @@ def check(current: Trust, draft: Draft) -> Trust:
         CeremonyError: the problem.
     """
     body = draft.body
+    if draft.sha256 == current.sha256:
+        raise CeremonyError(
+            f"this is version {body.version}, which is already the current trust document; a "
+            "further change needs a new draft in another file"
+        )
     if (body.domain, body.version, body.prev_sha256) != (
         current.domain, current.version + 1, current.sha256,
     ):  # fmt: skip
@@ -120,6 +125,14 @@ def check(current: Trust, draft: Draft) -> Trust:
             f"{current.version} of {current.domain} ({current.sha256[:16]}); specify the trust "
             "document that precedes the draft"
         )
+    for role in Role:
+        named: trust.RoleKeys = getattr(body.roles, role.value)
+        if 0 < len(named.keyids) < named.threshold:
+            raise CeremonyError(
+                f"role {role.value} would have fewer keys than its threshold ({len(named.keyids)} "
+                f"of {named.threshold}); first add keys with `epochgate trust add-key`, or lower "
+                "the threshold with `epochgate trust set-threshold`"
+            )
     try:
         successor = trust.build_unsigned(body)
     except ProtocolError as error:

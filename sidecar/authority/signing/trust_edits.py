@@ -8,7 +8,7 @@ Rules:
 * A revoked key is removed from all roles and listed as revoked. It can never get a role again.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 import msgspec
 
@@ -64,6 +64,8 @@ def retire_keys(body: TrustBody, role: Role, key_ids: Sequence[KeyId]) -> TrustB
 
 def revoke_key(body: TrustBody, key_id: KeyId, reason: str, at: WallMs) -> TrustBody:
     """Revoke a key: remove it from all roles, and never accept its signatures again."""
+    if any(item.keyid == key_id for item in body.revoked):
+        return body
     for role in Role:
         if key_id in _role_keys(body, role).keyids:
             body = retire_keys(body, role, (key_id,))
@@ -82,6 +84,16 @@ def set_not_after(body: TrustBody, role: Role, not_after: int) -> TrustBody:
     return msgspec.structs.replace(body, keys=keys)
 
 
+def extend_keys(body: TrustBody, key_ids: Iterable[str], not_after: int) -> TrustBody:
+    """Let keys last at least until a time, in milliseconds since 1970."""
+    extended = {
+        key_id: msgspec.structs.replace(key, not_after=max(key.not_after, not_after))
+        for key_id in key_ids
+        if (key := body.keys[key_id]).not_after is not None
+    }
+    return msgspec.structs.replace(body, keys={**body.keys, **extended})
+
+
 def set_threshold(body: TrustBody, role: Role, threshold: int) -> TrustBody:
     """Set how many keys of a role must sign."""
     return _replace_role(body, role, threshold=threshold)
@@ -92,15 +104,15 @@ def set_floors(body: TrustBody, floors: Floors) -> TrustBody:
     return _drop_unused_keys(msgspec.structs.replace(body, floors=floors))
 
 
-def find_key(body: TrustBody, prefix: str) -> KeyId:
-    """Return the key whose ID starts with `prefix`.
+def find_key(body: TrustBody, prefix: str, former: Iterable[str] = ()) -> KeyId:
+    """Return the key whose ID starts with `prefix`, in the document or among `former`.
 
     Raises:
         CeremonyError: no key or several keys match, or the prefix is too short.
     """
     if len(prefix) < KEY_ID_LETTERS_MIN:
         raise CeremonyError(f"key {prefix!r}: give at least {KEY_ID_LETTERS_MIN} digits of its ID")
-    matches = [key for key in body.keys if key.startswith(prefix)]
+    matches = [key for key in {*body.keys, *former} if key.startswith(prefix.lower())]
     if len(matches) != 1:
         count = "no key" if not matches else f"{len(matches)} keys"
         raise CeremonyError(

@@ -19,7 +19,6 @@ from dataclasses import dataclass
 
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import open_epoch
 from sidecar.core import canonical
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import WallMs
@@ -88,26 +87,6 @@ def next_floors(state: FleetState, before: Floors, after: Trust, now: WallMs) ->
     return Floors(epoch=mark, beat=beats, halt=max(len(state.orders), before.halt) - unreadable)
 
 
-def list_warnings(state: FleetState, after: Trust, now: WallMs) -> list[str]:
-    """Return what would stop working under the next trust document, one line each."""
-    warnings: list[str] = []
-    newest = state.epoch
-    if newest is not None and not _is_signed(state.epoch_raw, after, now):
-        warnings.append(
-            f"epoch {newest.seq} is not signed by enough epoch keys of version {after.version}: "
-            "new sidecars stay contained until you issue the next epoch. To avoid this, add the "
-            "new keys first, issue an epoch with them, and then retire the old keys"
-        )
-    unreadable = _count_unreadable(state, after, now)
-    if unreadable:
-        warnings.append(
-            f"{unreadable} halts or clears were signed by keys that version {after.version} no "
-            "longer has: new sidecars cannot verify them and stay contained (EG907) until resume "
-            "keys of that version sign a clear for each of them"
-        )
-    return warnings
-
-
 async def read_beats(peer: PeerLike, trust: Trust, now: WallMs) -> list[Beat]:
     """Return the verified beats on a peer, one of each key, or none if it does not answer."""
     keys = tuple(redis_keys.beat_key(trust.domain, key) for key in trust.keys[Role.BEAT])
@@ -124,20 +103,13 @@ async def read_beats(peer: PeerLike, trust: Trust, now: WallMs) -> list[Beat]:
 
 
 def _count_unreadable(state: FleetState, after: Trust, now: WallMs) -> int:
-    return sum(not _is_readable(order, after, now) for order in state.orders)
+    return sum(not is_readable(order, after, now) for order in state.orders)
 
 
-def _is_readable(order: Order, after: Trust, now: WallMs) -> bool:
+def is_readable(order: Order, after: Trust, now: WallMs) -> bool:
+    """Return whether an order can be verified with a trust document."""
     try:
         halt.open_order(order.raw, after, now)
-    except ProtocolError:
-        return False
-    return True
-
-
-def _is_signed(raw: bytes, after: Trust, now: WallMs) -> bool:
-    try:
-        open_epoch(raw, after, now)
     except ProtocolError:
         return False
     return True

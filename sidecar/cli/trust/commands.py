@@ -8,26 +8,26 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import clock, file_kind
 from sidecar.authority.signing.object_signer import CeremonyError, TrustPlan, make_trust
 from sidecar.authority.signing.trust_draft import Draft, check, open_complete, root_signers, tallies
-from sidecar.cli.options.common_options import DURATION, FILE, output_option
+from sidecar.cli.options.common_options import DURATION, FILE, Word, output_option
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console, trust_document
 from sidecar.cli.output.console import CliError
-from sidecar.cli.trust import draft_commands, sign_commands
+from sidecar.cli.trust import draft_commands, sign_commands, value_checks
+from sidecar.cli.trust.document_files import find_predecessor, read_draft
 from sidecar.cli.trust.draft_commands import COUNT, fresh_seed
-from sidecar.cli.trust.draft_editor import read_draft
-from sidecar.config import units
 from sidecar.core import canonical
-from sidecar.core.objects.trust import Limits, Quorum, Role, Trust
+from sidecar.core.objects.trust import Limits, Role, Trust
+from sidecar.file_kind import FileKind
 from sidecar.signer import FileSigner
 
 FILE_NAME = "trust.json"
 
 INIT_EXAMPLE = """\b
 Example:
-  epochgate trust init --domain prod --out trust --peers 5 --read-quorum 3 --write-quorum 3
+  epochgate trust init --domain prod --out trust --peers 5
 """
 NEW_KEY_EXAMPLE = """\b
 Example:
@@ -35,13 +35,12 @@ Example:
 """
 SHOW_EXAMPLE = """\b
 Example:
-  epochgate trust show trust/trust.json
-  epochgate trust show trust-2.draft.json --previous trust/trust.json
+  epochgate trust show trust.json
 """
 EXPORT_EXAMPLE = """\b
 Example:
-  epochgate trust export trust/trust.json | jq .roles
-  epochgate trust export trust/trust.json --format pem
+  epochgate trust export trust.json
+  epochgate trust export trust.json --format pem
 """
 
 
@@ -50,10 +49,11 @@ Examples:
   # Create all keys and the first trust document:
   epochgate trust init --domain prod --out trust
 \b
-  # Replace the beat keys: draft, sign, publish:
-  epochgate trust rotate --role beat --generate 2 --out-keys keys --config authority.yaml
-  epochgate trust sign trust-2.draft.json --previous trust.json --key root-1.key
-  epochgate trust publish trust-2.draft.json --config authority.yaml
+  # Add new halt keys: draft, sign, publish:
+  epochgate trust rotate --role halt --generate 2 --out-keys keys --config authority.yaml \\
+    --out new.json
+  epochgate trust sign new.json --previous trust.json --key keys/root-1.key --key keys/root-2.key
+  epochgate trust publish new.json --config authority.yaml
 """
 
 
@@ -62,8 +62,8 @@ def trust() -> None:
     """Create keys, and create or change the trust document.
 
     The trust document lists the keys of the fleet and what each key may sign. To change it, write a
-    draft with `rotate`, `revoke`, `add-key`, `set` or `set-threshold`. Then sign the draft
-    with the root keys (`sign`), and publish the document with `publish`.
+    draft with `renew`, `rotate`, `revoke`, `add-key`, `set` or `set-threshold`. Then sign the
+    draft with the root keys (`sign`), and publish the document with `publish`.
     """
 
 
@@ -101,10 +101,10 @@ def trust() -> None:
                    "of trust documents, epochs and halts.")  # fmt: skip
 @click.option("--peers", default=3, show_default=True, type=click.IntRange(1, 15),
               help="Number of Redis peers.")  # fmt: skip
-@click.option("--read-quorum", default=2, show_default=True, type=click.IntRange(1, 15),
+@click.option("--read-quorum", show_default="a majority", type=click.IntRange(1, 15),
               help="Number of peers that must agree before a sidecar forwards "
                    "requests.")  # fmt: skip
-@click.option("--write-quorum", default=2, show_default=True, type=click.IntRange(1, 15),
+@click.option("--write-quorum", show_default="a majority", type=click.IntRange(1, 15),
               help="Number of peers that must store an epoch or a heartbeat before the write "
                    "counts as successful.")  # fmt: skip
 @click.option("--ttl-max", default="4s", show_default=True, type=DURATION,
@@ -195,11 +195,15 @@ def show(file: Path, previous: Path | None, output: str) -> None:
     Exit status 80: the document is not valid. 81: the draft lacks signatures.
     """
     if previous is not None:
-        _print_draft(load_trust(previous), read_draft(file), file, output)
+        draft = read_draft(file)
+        current = find_predecessor(load_trust(previous), draft, file.parent, previous.parent)
+        _print_draft(current, draft, file, output)
         return
     try:
         document = load_trust(file)
     except CliError as error:
+        if file_kind.mismatch(file, FileKind.TRUST, FileKind.DRAFT):
+            raise
         message = f"{error.message}; for a draft, use --previous"
         raise CliError(message, error.exit_code) from None
     signed_by = root_signers(document)
@@ -218,7 +222,7 @@ def show(file: Path, previous: Path | None, output: str) -> None:
 
 @trust.command(epilog=EXPORT_EXAMPLE)
 @click.argument("file", type=FILE)
-@click.option("--format", "form", type=click.Choice(["json", "pem", "hex"]), default="json",
+@click.option("--format", "form", type=Word(["json", "pem", "hex"]), default="json",
               show_default=True,
               help="What to print: `json` for the signed content of the document, `pem` or `hex` "
                    "for its public keys.")  # fmt: skip
@@ -243,6 +247,7 @@ def export(file: Path, form: str) -> None:
 
 
 for command in (
+    draft_commands.renew,
     draft_commands.rotate,
     draft_commands.revoke,
     draft_commands.add_key,
@@ -292,18 +297,28 @@ def _trust_plan(domain: str, drift: str, options: Mapping[str, int | None]) -> T
     def number(name: str) -> int:
         return options.get(name) or 0
 
-    try:
-        drift_ppm = units.ppm(drift)
-    except ValueError as error:
-        raise CliError(f"--drift {drift}: {error}", console.USAGE) from None
+    value_checks.check_domain(domain)
     thresholds = {role: number(f"{role.value}_threshold") or 1 for role in Role}
+    for role, need in thresholds.items():
+        if 0 < (count := number(f"{role.value}_keys")) < need:
+            raise CliError(
+                f"--{role.value}-keys {count}: fewer than the {need} keys that must sign; create "
+                f"more keys, or use --{role.value}-threshold {count}",
+                console.USAGE,
+            )
+    limits = Limits(
+        ttl_max_ms=number("ttl_max"),
+        skew_max_ms=number("skew_max"),
+        drift_ppm=value_checks.parse_drift(drift),
+    )
+    quorum = value_checks.choose_quorum(
+        number("peers"), options["read_quorum"], options["write_quorum"]
+    )
     return TrustPlan(
         domain=domain,
         thresholds=thresholds,
-        quorum=Quorum(n=number("peers"), r=number("read_quorum"), w=number("write_quorum")),
-        limits=Limits(
-            ttl_max_ms=number("ttl_max"), skew_max_ms=number("skew_max"), drift_ppm=drift_ppm
-        ),
+        quorum=quorum,
+        limits=value_checks.check_limits(limits),
         expires_ms=number("expires"),
         beat_expires_ms=options.get("beat_not_after"),
     )

@@ -13,20 +13,20 @@ import msgspec
 
 from sidecar import signer
 from sidecar.authority.signing import trust_edits
-from sidecar.cli.options.common_options import DURATION, FOLDER
+from sidecar.cli.options.common_options import DURATION, FOLDER, Word
 from sidecar.cli.output import console, trust_document
 from sidecar.cli.output.console import CliError
+from sidecar.cli.trust import value_checks
 from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
-from sidecar.config import units
 from sidecar.core.instant import WallMs
-from sidecar.core.objects.trust import Limits, Quorum, Role, TrustBody
+from sidecar.core.objects.trust import Limits, Role, TrustBody
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import FileSigner
 
 T = TypeVar("T", bound=msgspec.Struct)
 
 PUBLIC = "FILE|HEX|exec:COMMAND"
-ROLE = click.Choice([role.value for role in Role])
+ROLE = Word([role.value for role in Role])
 COUNT = click.IntRange(1, 16)
 ROLE_OPTION = click.option(
     "--role",
@@ -42,25 +42,35 @@ ROTATE_EXAMPLE = """\b
 Example:
   epochgate trust rotate --role beat --generate 2 --out-keys keys --not-after 30d \\
     --config authority.yaml
-  epochgate trust rotate --role root --retire 1f0c9a2b --new-key 8c55...e3 --trust trust.json
+  epochgate trust rotate --role halt --generate 2 --out-keys keys --replace --config authority.yaml
 """
 REVOKE_EXAMPLE = """\b
 Example:
-  epochgate trust revoke 1f0c9a2b --reason "laptop stolen" --config authority.yaml
+  epochgate trust revoke KEYID --reason "laptop stolen" --config authority.yaml
 """
 ADD_KEY_EXAMPLE = """\b
 Example:
-  epochgate trust add-key --role epoch --new-key keys/epoch-4.key --trust trust.json
+  epochgate trust new-key epoch-4.key
+  epochgate trust add-key --role epoch --new-key epoch-4.key --config authority.yaml
 """
 SET_THRESHOLD_EXAMPLE = """\b
 Example:
-  epochgate trust set-threshold --role epoch 3 --trust trust.json
+  epochgate trust set-threshold --role epoch 3 --config authority.yaml
 """
 SET_EXAMPLE = """\b
 Example:
-  epochgate trust set --expires 365d --beat-not-after 30d --trust trust.json
-  epochgate trust set --peers 5 --read-quorum 3 --write-quorum 3 --trust trust.json
+  epochgate trust set --expires 365d --beat-not-after 30d --config authority.yaml
+  epochgate trust set --peers 5 --read-quorum 3 --write-quorum 3 --config authority.yaml
 """
+RENEW_EXAMPLE = """\b
+Example:
+  epochgate trust renew --config authority.yaml
+  epochgate trust renew --keys 30d --config authority.yaml
+"""
+EXPIRES = click.option(
+    "--expires", type=DURATION, show_default="same period as for the current document",
+    help="Time until the trust document expires, such as 365d.",
+)  # fmt: skip
 
 
 @click.command(epilog=ROTATE_EXAMPLE)
@@ -74,10 +84,12 @@ Example:
 @click.option(
     "--out-keys", type=FOLDER, help="Folder to which --generate writes the new private keys."
 )
-@click.option("--retire", multiple=True, metavar="KEYID", show_default="all previous keys of the "
-                                                                       "role",
-              help="ID of a key to remove from the role, or at least its first 8 digits. Can be "
-                   "repeated.")  # fmt: skip
+@click.option("--replace", is_flag=True,
+              help="Revoke all previous keys of the role in the same version. Use this option for "
+                   "stolen keys. It can stop the fleet until the new keys are in use.")  # fmt: skip
+@click.option("--retire", multiple=True, metavar="KEYID",
+              help="ID of a key to remove from the role in the same version, or at least its first "
+                   "8 digits. Can be repeated.")  # fmt: skip
 @KEY_LIFETIME
 @click.option("--threshold", type=COUNT, show_default="unchanged",
               help="Number of keys of the role that must sign from now on.")  # fmt: skip
@@ -89,59 +101,73 @@ def rotate(
     new: tuple[str, ...],
     generate: int | None,
     out_keys: Path | None,
+    replace: bool,
     retire: tuple[str, ...],
     not_after: int | None,
     threshold: int | None,
 ) -> None:
-    """Draft a trust document that replaces the keys of a role.
+    """Draft a trust document with new keys for a role.
 
-    Use this command to replace keys regularly. If a key was stolen, use `epochgate trust revoke`
-    instead.
+    The previous keys stay valid, so the fleet keeps running while you hand out the new keys. The
+    command lists the previous keys, and prints the command that revokes them afterwards. If keys
+    were stolen, use --replace.
     """
+    if generate and out_keys is None:
+        raise CliError("--generate: name a folder for the new keys with --out-keys", console.USAGE)
     if (generate is None) != (out_keys is None) or not (new or generate):
         raise CliError(
             "trust rotate: no new keys; use --new-key, or --generate and --out-keys", console.USAGE
         )
+    if replace and retire:
+        raise CliError("--replace and --retire both select old keys; use one", console.USAGE)
     generated = [FileSigner(fresh_seed()) for _ in range(generate or 0)]
     public = [*(signer.load_public(name) for name in new), *(key.public for key in generated)]
 
     def edit(body: TrustBody, now: WallMs) -> TrustBody:
         target_role = Role(role)
-        current = getattr(body.roles, role).keyids
-        leaving = [trust_edits.find_key(body, name) for name in retire] or current
+        leaving = [trust_edits.find_key(body, name) for name in retire]
         body = trust_edits.add_keys(body, target_role, public, _end_of_life(now, not_after))
         body = trust_edits.retire_keys(body, target_role, leaving)
+        for key in editor.current.keys[target_role] if replace else ():
+            body = trust_edits.revoke_key(body, key, "replaced", now)
         return (
             body if threshold is None else trust_edits.set_threshold(body, target_role, threshold)
         )
 
     planned = editor.plan(edit)
-    if out_keys is not None:
-        _save_keys(generated, out_keys, f"{role}-v{planned.draft.body.version}")
-    editor.write(planned)
+    name = f"{role}-v{planned.draft.body.version}"
+    editor.write(planned, _save_keys(generated, out_keys, name) if out_keys else ())
 
 
 @click.command(epilog=REVOKE_EXAMPLE)
-@click.argument("key", metavar="KEYID")
+@click.argument("keys", metavar="KEYID...", nargs=-1, required=True)
 @click.option(
     "--reason",
     required=True,
     help="Reason for the revocation, as free text. The signed trust document contains this text.",
 )
 @draft_options
-def revoke(*, editor: DraftEditor, key: str, reason: str) -> None:
-    """Draft a trust document that revokes a key.
+def revoke(*, editor: DraftEditor, keys: tuple[str, ...], reason: str) -> None:
+    """Draft a trust document that revokes keys.
 
-    Use this command if a key was stolen, for example. The revoked key loses all roles, and its
-    signatures become invalid. KEYID is the ID of the key, or at least its first 8 digits.
+    Use this command at the end of a rotation, or if a key was stolen. A revoked key loses all
+    roles, and its signatures become invalid. KEYID is the ID of a key, or at least its first 8
+    digits.
 
     The draft needs signatures by root keys of the current trust document, and by root keys that the
     draft itself lists. If you revoke a root key, it can still sign as a key of the current trust
     document, but not as a key of the draft.
     """
-    editor.edit(
-        lambda body, now: trust_edits.revoke_key(body, trust_edits.find_key(body, key), reason, now)
-    )
+
+    def edit(body: TrustBody, now: WallMs) -> TrustBody:
+        current = editor.current
+        known = [*current.body.keys, *(key for old in current.former.values() for key in old)]
+        for name in keys:
+            key = trust_edits.find_key(body, name, known)
+            body = trust_edits.revoke_key(body, key, reason, now)
+        return body
+
+    editor.edit(edit)
 
 
 @click.command("add-key", epilog=ADD_KEY_EXAMPLE)
@@ -189,8 +215,7 @@ def set_threshold(*, editor: DraftEditor, role: str, threshold: int) -> None:
 @click.option(
     "--drift", help="Largest expected drift of a clock, in parts per million, such as 2000ppm."
 )
-@click.option("--expires", type=DURATION, show_default="same period as for the current document",
-              help="Time until the trust document expires, such as 365d.")  # fmt: skip
+@EXPIRES
 @click.option("--beat-not-after", type=DURATION, show_default="unchanged",
               help="Time until the beat keys expire, such as 30d.")  # fmt: skip
 @draft_options
@@ -205,13 +230,17 @@ def set_values(
     """Draft a trust document with new quorums or limits.
 
     You can also change expiry times. The draft keeps each value for which you give no option.
-    Without any option, the draft only renews the trust document, for the same period as before.
+    A quorum that does not fit a new number of peers becomes a majority of the peers.
     """
-    drift_ppm = _parse_drift(drift)
+    drift_ppm = None if drift is None else value_checks.parse_drift(drift)
 
     def edit(body: TrustBody, now: WallMs) -> TrustBody:
-        quorum = _replace_fields(body.quorum, values, Quorum)
+        old = body.quorum
+        quorum = value_checks.choose_quorum(
+            values["n"] or old.n, values["r"], values["w"], (old.r, old.w), console.BAD_DATA
+        )
         limits = _replace_fields(body.limits, {**values, "drift_ppm": drift_ppm}, Limits)
+        value_checks.check_limits(limits, console.BAD_DATA)
         expiry = body.expires if expires is None else now + expires
         body = msgspec.structs.replace(body, quorum=quorum, limits=limits, expires=expiry)
         return (
@@ -223,34 +252,64 @@ def set_values(
     editor.edit(edit)
 
 
+@click.command(epilog=RENEW_EXAMPLE)
+@EXPIRES
+@click.option("--keys", "keys_ms", type=DURATION, show_default="unchanged",
+              help="Time from now for which keys with an expiry date stay valid at least, such as "
+                   "30d. An expired key is extended only if its role lacks valid "
+                   "keys.")  # fmt: skip
+@draft_options
+def renew(*, editor: DraftEditor, expires: int | None, keys_ms: int | None) -> None:
+    """Draft a trust document that expires later.
+
+    The keys stay the same, so no key file changes and no process restarts. A trust document that
+    has already expired can be renewed too.
+    """
+
+    def edit(body: TrustBody, now: WallMs) -> TrustBody:
+        current = editor.current
+        end = now + (expires or current.body.expires - current.body.issued_at)
+        for role in Role:
+            keys = current.usable_keys(role, now)
+            if len(keys) < current.role_keys(role).threshold:
+                keys = dict(current.keys[role])
+            ends = {key: body.keys[key].not_after or end for key in keys if key in body.keys}
+            if keys_ms is not None:
+                body = trust_edits.extend_keys(body, ends, now + keys_ms)
+            elif (first := min(ends.values(), default=end)) < end:
+                console.print_text(
+                    f"note: a key of role {role.value} is valid only until "
+                    f"{trust_document.format_time(first)}; --keys extends it",
+                    err=True,
+                )
+        return msgspec.structs.replace(body, expires=end)
+
+    editor.edit(edit)
+
+
 def fresh_seed() -> bytes:
     """Return secret random bytes for a new key."""
     return fresh_bytes(signer.SEED_BYTES)
 
 
-def _save_keys(keys: Sequence[FileSigner], folder: Path, name: str) -> None:
+def _save_keys(keys: Sequence[FileSigner], folder: Path, name: str) -> list[Path]:
     paths = [folder / f"{name}-{number}.key" for number in range(1, len(keys) + 1)]
     for path in paths:
         if path.exists():
             raise CliError(
-                f"--out-keys: {path} exists; keys are never replaced: choose another folder",
+                f"--out-keys: {path} exists; keys are never replaced: choose another folder, "
+                f"or use that key with --new-key {path}",
                 console.USAGE,
             )
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for key, path in zip(keys, paths, strict=True):
         key.save(path)
         console.print_text(f"key: {path}: {key.key_id[: trust_document.SHORT]}", err=True)
+    return paths
 
 
 def _end_of_life(now: WallMs, life_ms: int | None) -> int | None:
     return None if life_ms is None else now + life_ms
-
-
-def _parse_drift(text: str | None) -> int | None:
-    try:
-        return None if text is None else units.ppm(text)
-    except ValueError as error:
-        raise CliError(f"--drift {text}: {error}", console.USAGE) from None
 
 
 def _replace_fields(value: T, values: Mapping[str, int | None], kind: type[T]) -> T:

@@ -1,6 +1,6 @@
 """Edit the draft of the next trust document.
 
-* The document in force is verified first, and an existing draft must follow it.
+* The draft follows the document in force: the newest on the peers, or the file without peers.
 * An edit removes the signatures of the draft, with a warning. A completely signed draft is never
   edited, because it may be published already, and two documents of one version are a conflict.
 * Floors are the lowest valid numbers of epochs and beats. They are read from the peers only if the
@@ -8,6 +8,7 @@
 """
 
 import functools
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,37 +17,38 @@ from typing import TypeVar
 import click
 import msgspec
 
-from sidecar import atomic_file, clock
+from sidecar import atomic_file, clock, file_kind, saved_text
 from sidecar.authority.signing import trust_draft, trust_edits
 from sidecar.authority.signing import trust_floors as floor
 from sidecar.authority.signing.object_signer import CeremonyError, open_epoch
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust
-from sidecar.cli.output import console, trust_document
+from sidecar.cli.output import console, questions, trust_document
 from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import format_command
+from sidecar.cli.trust import document_files, fleet_view, next_steps
+from sidecar.cli.trust.document_files import read_draft
+from sidecar.cli.trust.effects import Change, list_effects
+from sidecar.cli.trust.preview import Preview
 from sidecar.core.instant import WallMs
-from sidecar.core.objects.trust import Mark, Trust, TrustBody
+from sidecar.core.objects.trust import Mark, Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.redis_client import Peer
 
 F = TypeVar("F", bound=Callable[..., object])
 Edit = Callable[[TrustBody, WallMs], TrustBody]
 
-DRAFT_MODE = 0o644  # nothing in it is secret
-
 
 @dataclass(frozen=True, slots=True)
 class PlannedEdit:
-    """A draft that was edited and checked, but not written yet."""
+    """A draft that was edited, checked and confirmed, but not written yet."""
 
-    current: Trust
     draft: Draft
     out: Path
-    warnings: Sequence[str]
+    preview: Preview
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class DraftEditor:
     """Edits a draft, as the options say.
 
@@ -55,38 +57,63 @@ class DraftEditor:
         floor_epoch: A file with the oldest epoch that stays valid, or None.
         out: The file of the draft, or None for the default name.
         output: `table` or `json`.
+        yes: Whether to go on without asking.
     """
 
     options: PeerOptions
     floor_epoch: Path | None
     out: Path | None
     output: str
+    yes: bool
+
+    @functools.cached_property
+    def _target(self) -> PeerTarget | None:
+        return self.options.resolve() if self.options.config or self.options.peers else None
+
+    @functools.cached_property
+    def _chain(self) -> list[Trust]:
+        if (target := self._target) is None:
+            return [self._load_current()]
+        return target.run(lambda peers: fleet_view.read_chain(peers, target.trust))
+
+    @property
+    def current(self) -> Trust:
+        """The trust document in force."""
+        return self._chain[-1]
 
     def plan(self, edit: Edit) -> PlannedEdit:
-        """Apply an edit to the existing draft, or to a new one, and return the result.
+        """Apply an edit to the existing draft, or to a new one, and show its effects.
 
         Raises:
-            CliError: the edit is not valid, or the peers don't answer.
+            CliError: the edit is not valid, the peers don't answer, or the user cancels.
         """
         now = clock.now().wall
-        where = self.options.resolve() if self.options.config or self.options.peers else None
-        current = where.trust if where else self._load_current()
-        out = self.out or Path(f"trust-{current.version + 1}.draft.json")
         try:
-            body = edit(_open_draft(out, current, now).body, now)
-            body, cautions = self._set_floors(body, current, where, now)
-            draft = Draft(body, {})
-            trust_draft.check(current, draft)
+            current = self.current
+            out = self.out or Path(f"trust-{current.version + 1}.draft.json")
+            body, view = self._set_floors(edit(_open_draft(out, current, now).body, now), now)
+            change = Change(current, trust_draft.check(current, Draft(body, {})), view, now)
         except CeremonyError as error:
             raise CliError(f"trust: {error}", console.BAD_DATA) from None
-        return PlannedEdit(current, draft, out, cautions)
+        preview = Preview(change, list_effects(change))
+        if self.output != "json":
+            trust_document.print_changes(current.body, body)
+            console.print_text()
+        preview.confirm("Draft", yes=self.yes)
+        return PlannedEdit(Draft(body, {}), out, preview)
 
-    def write(self, planned: PlannedEdit) -> None:
-        """Write the draft, and print its changes and the next step."""
-        current, draft, out = planned.current, planned.draft, planned.out
-        atomic_file.replace(out, draft.raw, DRAFT_MODE)
-        for line in planned.warnings:
-            console.print_text(f"warning: {line}", err=True)
+    def write(self, planned: PlannedEdit, new_keys: Sequence[Path] = ()) -> None:
+        """Write the draft and print the next steps; `new_keys` are the key files made for it."""
+        current, after = self.current, planned.preview.change.after
+        draft, out = planned.draft, planned.out
+        atomic_file.replace(out, draft.raw, document_files.MODE)
+        if saved := document_files.save_versions(self._chain[1:], out.parent):
+            console.print_text(
+                f"note: version {current.version} is in force, but the file has version "
+                f"{self._chain[0].version}; key holders with that file also need "
+                f"{', '.join(map(str, saved))} beside the draft",
+                err=True,
+            )
         if self.output == "json":
             console.print_json(
                 {
@@ -94,16 +121,25 @@ class DraftEditor:
                     "version": draft.body.version,
                     "sha256": draft.sha256,
                     "changes": trust_document.changes_json(current.body, draft.body),
-                    "warnings": planned.warnings,
+                    **planned.preview.as_json(),
+                    "new_keys": [str(path) for path in new_keys],
+                    "old_keys": next_steps.old_keys(current, after),
                 }
             )
             return
-        trust_document.print_changes(current.body, draft.body)
+        previous = ("--previous", self.options.trust_file) if self.options.trust_file else ()
+        sign = format_command(
+            "trust", "sign", out, *previous, repeat=("--config", "--peer"),
+            keys=("root", current.role_keys(Role.ROOT).threshold),
+        )  # fmt: skip
         console.print_text(
-            "", f"written: {out}: draft of version {draft.body.version}, {draft.sha256}"
+            f"written: {out}: draft of version {draft.body.version}, {draft.sha256}",
+            "next: edit the draft again, or sign it with the root keys and publish it:",
+            f"  {sign}",
+            f"  {next_steps.publish_command(out, has_peers=self._target is not None)}",
+            *next_steps.finish_rotation(current, after),
+            f"Nothing is in force yet. To discard the draft: {shlex.join(['rm', str(out)])}",
         )
-        console.print_text("next: edit it again, or sign it on the machine of each key holder:")
-        console.print_text(f"  epochgate trust sign {out} --previous trust.json --key root-1.key")
 
     def edit(self, edit: Edit) -> None:
         """Apply an edit and write the draft."""
@@ -118,30 +154,32 @@ class DraftEditor:
         return load_trust(self.options.trust_file)
 
     def _set_floors(
-        self, body: TrustBody, current: Trust, target: PeerTarget | None, now: WallMs
-    ) -> tuple[TrustBody, list[str]]:
-        cautions: list[str] = []
-        if target is not None:
+        self, body: TrustBody, now: WallMs
+    ) -> tuple[TrustBody, fleet_view.FleetView | None]:
+        current, view = self.current, None
+        if self._target is not None:
             after = trust_draft.check(current, Draft(body, {}))
-
-            async def job(peers: Sequence[Peer]) -> floor.FleetState:
-                return await floor.read_fleet_state(peers, current, now)
-
-            present = target.run(job)
-            body = trust_edits.set_floors(body, floor.next_floors(present, body.floors, after, now))
-            cautions = floor.list_warnings(present, after, now)
+            try:
+                view = self._target.run(lambda peers: fleet_view.read_view(peers, current, after))
+            except CliError as error:
+                hint = "to write a draft without the peers, give only --trust"
+                raise CliError(f"{error.message}; {hint}", error.exit_code) from None
+            if view.clocks.is_wrong:  # no later document could have an earlier date
+                raise CeremonyError(f"{view.clocks.text}; correct the clock that is wrong")
+            floors = floor.next_floors(view.state, body.floors, after, now)
+            body = trust_edits.set_floors(body, floors)
         if self.floor_epoch is not None:
             mark = _epoch_mark(self.floor_epoch, current, now)
             body = trust_edits.set_floors(body, msgspec.structs.replace(body.floors, epoch=mark))
-        return body, cautions
+        return body, view
 
 
 def draft_options(command: F) -> Callable[..., None]:
     """Add the options that all edits share, passed as a `DraftEditor` named `editor`."""
 
     @click.option("--trust", "trust_file", type=FILE,
-                  help="Current trust document, on which the draft is based.  [default: trust.file "
-                       "in --config]")  # fmt: skip
+                  help="Trust document on which the draft is based, unless the peers hold a newer "
+                       "version.  [default: trust.file in --config]")  # fmt: skip
     @click.option("--config", type=FILE,
                   help="Configuration file of the authority (authority.yaml), which contains the "
                        "addresses of the peers and the path of the trust document. The command "
@@ -157,6 +195,7 @@ def draft_options(command: F) -> Callable[..., None]:
                   help="File to write the draft to. If the file already contains a draft, the "
                        "command changes this draft.  [default: "
                        "trust-<N+1>.draft.json]")  # fmt: skip
+    @questions.YES
     @output_option
     @functools.wraps(command)
     def resolved(
@@ -167,35 +206,23 @@ def draft_options(command: F) -> Callable[..., None]:
         floor_epoch: Path | None,
         out: Path | None,
         output: str,
+        yes: bool,
         **rest: object,
     ) -> None:
-        command(
-            editor=DraftEditor(PeerOptions(trust_file, config, peers), floor_epoch, out, output),
-            **rest,
-        )
+        options = PeerOptions(trust_file, config, peers)
+        command(editor=DraftEditor(options, floor_epoch, out, output, yes), **rest)
 
     return resolved
-
-
-def read_draft(path: Path) -> Draft:
-    """Read a draft from a file.
-
-    Raises:
-        CliError: the file is no draft.
-    """
-    try:
-        return trust_draft.read(path.read_bytes().removesuffix(b"\n"))
-    except ProtocolError as error:
-        raise CliError(
-            f"draft: {path}: {error}; see: epochgate explain {error.reason.code}", console.BAD_DATA
-        ) from None
 
 
 def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
     if not out.exists():
         return trust_draft.next_draft(current, now)
     draft = read_draft(out)
-    trust_draft.check(current, draft)
+    try:
+        trust_draft.check(current, draft)
+    except CeremonyError as error:
+        raise CeremonyError(f"{out}: {error}") from None
     if not any(side.missing for side in trust_draft.tallies(current, draft, now)):
         raise CeremonyError(
             f"{out} is completely signed and may be in force, so it can't be edited; draft the "
@@ -212,10 +239,9 @@ def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
 
 def _epoch_mark(path: Path, current: Trust, now: WallMs) -> Mark:
     try:
-        epoch = open_epoch(path.read_bytes().removesuffix(b"\n"), current, now)
+        epoch = open_epoch(saved_text.compact_json(path.read_bytes()), current, now)
     except ProtocolError as error:
-        raise CliError(
-            f"--floor-epoch: {path}: {error}; see: epochgate explain {error.reason.code}",
-            console.VERIFICATION_FAILED,
-        ) from None
+        problem = file_kind.mismatch(path, file_kind.FileKind.EPOCH)
+        problem = problem or f"{error}; see: epochgate explain {error.reason.code}"
+        raise CliError(f"--floor-epoch: {path}: {problem}", console.VERIFICATION_FAILED) from None
     return Mark(seq=epoch.seq, sha256=epoch.sha256)

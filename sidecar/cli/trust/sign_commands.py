@@ -1,97 +1,110 @@
 """`epochgate trust sign` and `publish`: sign a draft, and put the trust document in force.
 
-`sign` needs no network, so it can run on the offline machine of a key holder. `publish` needs no
+`sign` works without the peers, for the offline machine of a key holder. `publish` needs no
 private key, and refuses a document that sidecars would not accept.
 """
 
-import asyncio
-from collections.abc import Mapping, Sequence
+import os
+import shlex
+from collections.abc import Sequence
 from pathlib import Path
 
 import click
+from click.core import ParameterSource
 
 from sidecar import atomic_file, clock
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects, trust_draft, trust_floors
+from sidecar.authority.signing import peer_objects, trust_draft
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.authority.signing.peer_failures import advise
+from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import (
     PeerOptions,
+    PeerTarget,
     load_keys,
     load_trust,
     peer_options,
     show_acks,
 )
-from sidecar.cli.output import console, trust_document
+from sidecar.cli.output import console, questions, trust_document
 from sidecar.cli.output.console import CliError
-from sidecar.cli.trust.draft_editor import DRAFT_MODE, read_draft
-from sidecar.core import canonical
+from sidecar.cli.trust import document_files, effects, fleet_view, next_steps, preview
+from sidecar.cli.trust.document_files import read_draft
+from sidecar.config import read
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
-from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
-from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.redis_client import Peer
+from sidecar.signer import Signer
 
 SIGN_EXAMPLE = """\b
 Example:
-  epochgate trust show trust-2.draft.json --previous trust.json     # read what you will sign
-  epochgate trust sign trust-2.draft.json --previous trust.json --key root-1.key
-  epochgate trust sign trust-2.draft.json --previous trust.json --key "exec:my-hsm --slot 3"
-  epochgate trust sign trust-2.draft.json --previous trust.json --merge from-bob.json
+  epochgate trust renew --config authority.yaml --out draft.json
+  epochgate trust sign draft.json --config authority.yaml --key keys/root-1.key
+  epochgate trust sign draft.json --previous trust.json --key keys/root-2.key     # offline
 """
 PUBLISH_EXAMPLE = """\b
 Example:
-  epochgate trust publish trust-2.draft.json --config authority.yaml
-  epochgate trust publish trust-2.json trust-3.json --trust trust.json --peer redis://p1:6379/0
+  epochgate trust renew --config authority.yaml --out next.json
+  epochgate trust sign next.json --previous trust.json --key keys/root-1.key --key keys/root-2.key
+  epochgate trust publish next.json --config authority.yaml
 """
 
 
 @click.command(epilog=SIGN_EXAMPLE)
 @click.argument("file", metavar="DRAFT", type=FILE)
-@click.option(
-    "--previous",
-    required=True,
-    type=FILE,
-    help="Current trust document, on which the draft is based.",
-)
+@click.option("--previous", type=FILE,
+              help="Trust document on which the draft is based. An older version is enough if the "
+                   "versions in between are on the peers, or in files trust*.json beside DRAFT.  "
+                   "[default: trust.file in --config]")  # fmt: skip
+@click.option("--config", type=FILE,
+              help="Configuration file of the authority (authority.yaml). With this option, the "
+                   "command reads the peers to show the effect on running instances.")  # fmt: skip
+@click.option("--peer", "peers", multiple=True, metavar="URL",
+              help="URL of a Redis peer, instead of --config. Repeat the option for each "
+                   "peer.")  # fmt: skip
 @click.option("--key", "keys", multiple=True, metavar="FILE|exec:COMMAND",
               help="Private root key to sign with: a key file, or `exec:COMMAND` for a command "
                    "that signs. Can be repeated.")  # fmt: skip
 @click.option("--merge", "copies", multiple=True, type=FILE,
               help="Copy of the draft that was signed elsewhere. The command adds the signatures "
                    "in this copy to DRAFT. Can be repeated.")  # fmt: skip
+@questions.YES
 @output_option
 def sign(
-    *, file: Path, previous: Path, keys: tuple[str, ...], copies: tuple[Path, ...], output: str
-) -> None:
+    *, file: Path, previous: Path | None, config: Path | None, peers: tuple[str, ...],
+    keys: tuple[str, ...], copies: tuple[Path, ...], yes: bool, output: str,
+) -> None:  # fmt: skip
     """Sign the draft of a trust document.
 
-    The command adds signatures to the file DRAFT, and prints which signatures are still missing.
+    The command shows what the draft changes and what would stop working. It then adds signatures to
+    the file DRAFT, and prints which signatures are still missing.
     The draft needs signatures by root keys of the current trust document, and by root keys that the
     draft itself lists. The current trust document sets how many of its root keys must sign. The
     draft sets how many of its own root keys must sign.
     """
     if not keys and not copies:
         raise CliError("trust sign: no signature to add; use --key or --merge", console.USAGE)
-    current, draft, now = load_trust(previous), read_draft(file), clock.now().wall
-    left_out: list[str] = []
+    if previous is None and config is None:
+        hint = "use --previous trust.json or --config authority.yaml"
+        raise CliError(f"trust sign: no trust document specified; {hint}", console.USAGE)
+    target = PeerOptions(previous, config, peers).resolve() if config or peers else None
+    draft, now = read_draft(file), clock.now().wall
     try:
-        for copy in copies:
-            draft, useless = trust_draft.merge(current, draft, read_draft(copy), now)
-            left_out += useless
-        draft = trust_draft.sign(current, draft, load_keys(keys), now)
+        current = _find_current(file, draft, previous, target)
+        draft = _merge(current, draft, copies, now)
+        signers = _choose_signers(current, draft, load_keys(keys), now)
+        shown = preview.look(target, current, trust_draft.check(current, draft))
+        if output != "json":
+            trust_document.print_changes(current.body, draft.body)
+            console.print_text()
+        shown.confirm("Sign", yes=yes or not keys)
+        draft = trust_draft.sign(current, draft, signers, now)
         sides = trust_draft.tallies(current, draft, now)
     except CeremonyError as error:
         raise CliError(f"trust sign: {file}: {error}", console.BAD_DATA) from None
-    atomic_file.replace(file, draft.raw, DRAFT_MODE)
-    for key in left_out:
-        console.print_text(
-            f"warning: the signature of key {key[:16]} is not valid and was left out", err=True
-        )
+    atomic_file.replace(file, draft.raw, document_files.MODE)
     missing = sum(side.missing for side in sides)
     if output == "json":
         console.print_json(
@@ -101,130 +114,190 @@ def sign(
                 "sha256": draft.sha256,
                 "complete": not missing,
                 "thresholds": [trust_document.tally_json(side) for side in sides],
+                **shown.as_json(),
             }
         )
         return
     console.print_text(f"signed: version {draft.body.version}, {draft.sha256}")
-    trust_document.print_changes(current.body, draft.body)
-    console.print_text()
     trust_document.print_tallies(sides)
-    console.print_text("", _next_step(file, missing))
+    trust_option = ("--trust", previous) if peers else ()
+    command = next_steps.publish_command(file, *trust_option, has_peers=target is not None)
+    send = f"next: send {file} to the holders of the keys that may still sign"
+    console.print_text("", send if missing else f"complete. next: {command}")
+    console.print_text(
+        f"Nothing is in force yet. To discard the draft, delete each copy of {file}."
+    )
+
+
+def _find_current(
+    file: Path, draft: Draft, previous: Path | None, target: PeerTarget | None
+) -> Trust:
+    """Return the document that the draft follows, or the newest known one if there is none."""
+    if target is None:
+        assert previous is not None, "checked by the command"
+        known = [load_trust(previous)]
+    else:
+        known = target.run(lambda peers: fleet_view.read_chain(peers, target.trust))
+        _check_unused(known, draft)
+    for document in known:
+        if document.sha256 == draft.body.prev_sha256:
+            return document
+    return document_files.find_predecessor(known[-1], draft, file.parent, (previous or file).parent)
+
+
+def _merge(current: Trust, draft: Draft, copies: Sequence[Path], now: WallMs) -> Draft:
+    for copy in copies:
+        draft, left_out = trust_draft.merge(current, draft, read_draft(copy), now)
+        for key in left_out:
+            console.print_text(
+                f"warning: the signature of key {key[:16]} is not valid and was left out", err=True
+            )
+    return draft
+
+
+def _choose_signers(current: Trust, draft: Draft, keys: list[Signer], now: WallMs) -> list[Signer]:
+    """Return the keys whose signatures count. A context also offers keys of other versions."""
+    sides = trust_draft.tallies(current, draft, now)
+    countable = {key for side in sides for key in (*side.signed, *side.waiting)}
+    chosen = [key for key in keys if key.key_id in countable]
+    return chosen if chosen and _is_from_context("keys") else keys
+
+
+def _is_from_context(parameter: str) -> bool:
+    source = click.get_current_context().get_parameter_source(parameter)
+    return source is ParameterSource.DEFAULT_MAP
 
 
 @click.command(epilog=PUBLISH_EXAMPLE)
 @click.argument("files", metavar="FILE...", nargs=-1, required=True, type=FILE)
 @peer_options
+@click.option("--update-file/--no-update-file", "update", default=None,
+              help="Whether to write the new version to the trust file on this machine. The "
+                   "previous content is kept as trust-N.json.  [default: only if the file comes "
+                   "from a context]")  # fmt: skip
+@questions.YES
 @output_option
-def publish(*, options: PeerOptions, files: tuple[Path, ...], output: str) -> None:
+def publish(
+    *, options: PeerOptions, files: tuple[Path, ...], update: bool | None, yes: bool, output: str
+) -> None:
     """Publish the signed trust document in FILE to the peers.
 
-    You can publish several versions at once. Give the files in the order of their versions. The
-    first file must be the next version after the document in --trust. Running sidecars and
-    authorities adopt the newest version.
+    The command first shows what would stop working. You can publish several versions at once. Give
+    the files in the order of their versions. Running sidecars and authorities adopt the newest
+    version.
     """
     target = options.resolve()
-    now = clock.now().wall
-    chain = _read_chain(target.trust, files, now)
-    last = chain[-1]
-
-    async def job(peers: Sequence[Peer]) -> tuple[list[str], dict[str, str]]:
-        notes = await _find_warnings(peers, target.trust, last, now)
-        await _check_versions_unused(peers, target.trust, chain, now)
-        return notes, await peer_objects.publish(peers, _write_commands(chain))
-
     try:
-        notes, results = target.run(job)
+        known = target.run(lambda peers: fleet_view.read_chain(peers, target.trust))
     except CeremonyError as error:
         raise CliError(f"trust publish: {error}", console.BAD_DATA) from None
-    for note in notes:
-        console.print_text(f"warning: {note}", err=True)
-    need = max(target.trust.body.quorum.w, last.body.quorum.w)
-    expires = trust_document.format_time(last.body.expires)
-    published = {"version": last.version, "sha256": last.sha256, "expires": expires}
-    acks = show_acks(results, need, output, published)
-    if acks < need:
+    chain = _open_files(known, files, clock.now().wall)
+    if chain[0] is known[0] and not target.run(lambda p: fleet_view.is_published(p, known[0])):
         raise CliError(
-            f"trust {last.version}: {acks} of {need} needed peers stored it; repeat this command",
-            console.UNAVAILABLE,
-        )
-
-
-def _next_step(file: Path, missing: int) -> str:
-    if missing:
-        return f"next: send {file} to the holders of the keys that may still sign"
-    return f"complete. next: epochgate trust publish {file} --config authority.yaml"
-
-
-def _read_chain(current: Trust, files: Sequence[Path], now: WallMs) -> list[Trust]:
-    chain: list[Trust] = []
-    for file in files:
-        try:
-            raw = file.read_bytes().removesuffix(b"\n")
-            current = trust_draft.open_complete(current, raw, now)
-        except (CeremonyError, ProtocolError) as error:
-            raise CliError(f"trust publish: {file}: {error}", console.BAD_DATA) from None
-        chain.append(current)
-    if current.is_expired(now):
-        expired = trust_document.format_time(current.body.expires)
-        raise CliError(
-            f"trust publish: {files[-1]}: expired at {expired}, so no sidecar would run under it; "
-            "make a valid one: epochgate trust set --expires 365d",
+            f"trust publish: the trust file already has version {known[0].version}, but no peer "
+            "that answers has it; give the previous version with --trust, so that the change can "
+            "be checked",
             console.BAD_DATA,
         )
+    current, last = known[-1], chain[-1]
+    is_new = last.version > current.version
+    shown = preview.look(target, current, last if is_new else current)
+    _check_unexpired(last, shown.change, files[-1])
+    if is_new:
+        shown.confirm("Publish", yes=yes)
+    else:
+        console.print_text(f"note: version {current.version} is already in force", err=True)
+    results = target.run(lambda peers: peer_objects.publish(peers, _write_commands(chain)))
+    # Processes that have not adopted the document yet still read with the previous quorum.
+    before = [one for one in known if one.version < chain[0].version][-1:]
+    need = max(one.body.quorum.w for one in (*before, last))
+    expires = trust_document.format_time(last.body.expires)
+    published = {"version": last.version, "sha256": last.sha256, "expires": expires}
+    acks = show_acks(
+        results, need, output, published | (shown.as_json() if output == "json" else {})
+    )
+    if acks < need:
+        raise CliError(
+            f"trust {last.version}: {acks} of {need} needed peers stored it; {advise(results)}; "
+            "then repeat this command",
+            console.UNAVAILABLE,
+        )
+    if update is None:
+        update = _is_from_context("trust_file" if options.trust_file else "config")
+    if target.trust.version < last.version >= current.version:
+        line = _update_file(options, target.trust, shown.change, files[-1], update=update)
+        console.print_text(line, err=output == "json")
+    if output != "json" and before:
+        steps = (*next_steps.finish_rotation(before[0], last), *next_steps.undo(before[0], last))
+        console.print_text(*steps)
+
+
+def _open_files(known: Sequence[Trust], files: Sequence[Path], now: WallMs) -> list[Trust]:
+    """Verify the documents to publish. `known` are the local one and those on the peers."""
+    chain: list[Trust] = []
+    by_digest = {document.sha256: document for document in known}
+    for file in files:
+        draft = read_draft(file)
+        before = chain[-1] if chain else by_digest.get(draft.body.prev_sha256 or "", known[-1])
+        try:
+            _check_unused(known, draft)
+            is_local = draft.sha256 == known[0].sha256
+            chain.append(
+                known[0] if is_local else trust_draft.open_complete(before, draft.raw, now)
+            )
+        except (CeremonyError, ProtocolError) as error:
+            raise CliError(f"trust publish: {file}: {error}", console.BAD_DATA) from None
     return chain
 
 
-async def _find_warnings(
-    peers: Sequence[PeerLike], current: Trust, after: Trust, now: WallMs
-) -> list[str]:
-    # Problems on the peers must not prevent the revocation of a key, so they are only warnings.
-    try:
-        present = await trust_floors.read_fleet_state(peers, current, now)
-    except (TooFewPeersError, CeremonyError) as error:
-        return [f"the state of the fleet was not checked: {error}"]
-    return trust_floors.list_warnings(present, after, now)
+def _check_unexpired(document: Trust, change: effects.Change, file: Path) -> None:
+    now = change.now if change.view is None else max(change.now, change.view.clocks.fleet)
+    if document.is_expired(WallMs(max(now, document.body.issued_at))):
+        expired = trust_document.format_time(document.body.expires)
+        raise CliError(
+            f"trust publish: {file}: expired at {expired}, so no sidecar would run under it; "
+            "delete it, and make a valid one: epochgate trust renew --expires 365d",
+            console.BAD_DATA,
+        )
 
 
-async def _check_versions_unused(
-    peers: Sequence[PeerLike], current: Trust, chain: Sequence[Trust], now: WallMs
-) -> None:
-    """Check that no peer has another document of these versions, which would split the fleet.
+def _check_unused(known: Sequence[Trust], draft: Draft) -> None:
+    """Check that there is no other document of this version, which would split the fleet.
 
     Raises:
-        CeremonyError: a peer has one.
+        CeremonyError: there is one.
     """
-
-    async def read_documents(peer: PeerLike) -> Mapping[str, tuple[bytes, ...]]:
-        try:
-            return await peer.read(names, (), max_bytes, tag)
-        except PeerError:
-            return {}  # the write will fail, too, and be reported
-
-    names = tuple(
-        redis_keys.trust_key(read_documents.domain, read_documents.version)
-        for read_documents in chain
-    )
-    tag = canonical.digest("\n".join(names).encode()).encode()
-    max_bytes = 2 * (len(names) + 1) * trust_object.MAX_BYTES
-    answers = await asyncio.gather(*(read_documents(peer) for peer in peers))
-    for peer, answer in zip(peers, answers, strict=True):
-        before = current
-        for name, ours in zip(names, chain, strict=True):
-            for raw in answer.get(name, ()):
-                _check_same_document(peer.id, before, raw, ours, now)
-            before = ours
+    for other in known:
+        if other.version == draft.body.version and other.sha256 != draft.sha256:
+            where = "the trust file" if other is known[0] else "a peer"
+            raise CeremonyError(
+                f"{where} holds another signed version {other.version} ({other.sha256[:16]}, not "
+                f"{draft.sha256[:16]}), which sidecars may have adopted; write a new draft"
+            )
 
 
-def _check_same_document(peer: str, before: Trust, raw: bytes, ours: Trust, now: WallMs) -> None:
+def _update_file(
+    options: PeerOptions, pinned: Trust, change: effects.Change, source: Path, *, update: bool
+) -> str:
+    """Write the new version to the trust file if processes can start with it; return a line."""
+    path, after, view = options.trust_file, change.after, change.view
+    if path is None:
+        assert options.config is not None, "it named the peers"
+        path = read.read_authority(options.config, os.environ, files=False).config.trust_file
+    stays = f"{path} still has version {pinned.version}."
+    copy = shlex.join(["cp", str(source), str(path)])
+    if view is None or effects.unreadable_orders(view.orders, after, change.now):
+        return f"{stays} Keep it until the new version can verify all halts and clears."
+    if (pinned.body.quorum, pinned.body.limits) != (after.body.quorum, after.body.limits):
+        return f"{stays} When the configurations fit the new quorum and limits, run: {copy}"
+    if not update:
+        return f"{stays} To let new processes start with version {after.version}, run: {copy}"
     try:
-        other = before.open_successor(raw, now)
-    except ProtocolError:
-        return  # sidecars ignore an invalid document, and ours replaces it
-    if other.sha256 != ours.sha256:
-        raise CeremonyError(
-            f"peer {peer} holds another signed version {ours.version} ({other.sha256[:16]}, not "
-            f"{ours.sha256[:16]}), which sidecars may have adopted; draft the next version from it"
-        )
+        (kept,) = document_files.save_versions([pinned], path.parent)
+        atomic_file.replace(path.resolve(), after.raw, document_files.MODE)
+    except OSError as error:
+        return f"{stays} It cannot be written ({error.strerror}). As its owner, run: {copy}"
+    return f"updated: {path} (the previous version is in {kept}); copy it to the other machines"
 
 
 def _write_commands(chain: Sequence[Trust]) -> list[WriteCommand]:

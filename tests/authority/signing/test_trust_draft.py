@@ -153,7 +153,7 @@ def test_draft_that_follows_another_document_is_not_signed(changes: dict[str, ob
 
 def test_draft_that_sidecars_would_refuse_is_not_signed() -> None:
     body = trust_edits.set_threshold(trust_draft.next_draft(CURRENT, NOW).body, Role.EPOCH, 4)
-    with pytest.raises(CeremonyError, match="role epoch has fewer keys"):
+    with pytest.raises(CeremonyError, match="role epoch would have fewer keys"):
         trust_draft.sign(CURRENT, draft_of(body), OLD[:2], NOW)
 
 

@@ -13,7 +13,7 @@ from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
 from tests import builders
-from tests.builders import NOW, signer, signers
+from tests.builders import NOW, signer
 from tests.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
@@ -106,19 +106,6 @@ async def test_halt_that_the_next_document_cannot_verify_does_not_count(
     present = await filled(peers)
     after = without(Role.HALT)
     assert trust_floors.next_floors(present, NONE, after, NOW).halt == 0
-    (said,) = trust_floors.list_warnings(present, after, NOW)
-    assert "1 halts or clears" in said
-
-
-async def test_epoch_that_the_next_document_cannot_verify_causes_a_warning(
-    peers: list[Peer],
-) -> None:
-    present = await filled(peers)
-    assert trust_floors.list_warnings(present, UNDER, NOW) == []
-    assert trust_floors.list_warnings(present, without(Role.EPOCH, 3), NOW) == []
-    assert signers(Role.EPOCH, 2)[0].key_id in UNDER.keys[Role.EPOCH]
-    (said,) = trust_floors.list_warnings(present, without(Role.EPOCH, 1), NOW)
-    assert "epoch 1 is not signed by enough epoch keys of version 2" in said
 
 
 async def test_peers_that_lost_data_lower_no_floor(peers: list[Peer]) -> None:

@@ -15,7 +15,7 @@ from tests import builders
 from tests.builders import DAY_MS
 from tests.cli.fleet import make_fleet
 
-EDITS = ["rotate", "revoke", "add-key", "set-threshold", "set"]
+EDITS = ["rotate", "revoke", "add-key", "set-threshold", "set", "renew"]
 
 
 @pytest.fixture
@@ -62,8 +62,30 @@ def test_role_gets_new_keys_whose_secrets_stay_in_their_files(folder: Path) -> N
         end = body.keys[key.key_id].not_after or 0
         assert before + 30 * DAY_MS <= end <= clock.now().wall + 30 * DAY_MS
         assert json.loads(file.read_text())["seed"] not in result.output
-    assert not ids(body, Role.BEAT) & old(Role.BEAT, 1, 2)
-    assert not body.keys.keys() & old(Role.BEAT, 1, 2)
+    assert ids(body, Role.BEAT) > old(Role.BEAT, 1, 2)
+    short = " ".join(key[:12] for key in sorted(old(Role.BEAT, 1, 2)))
+    assert f"These old beat keys stay valid: {short}" in result.output
+    assert f"epochgate trust revoke {short} --reason replaced --trust " in result.output
+
+
+def test_replace_revokes_the_old_keys_in_the_same_version(folder: Path) -> None:
+    public = builders.signer(Role.HALT, 9).public.hex()
+    body = done(folder, "rotate", "--role", "halt", "--new-key", public, "--replace")
+    assert ids(body, Role.HALT) == old(Role.HALT, 9)
+    assert {item.keyid for item in body.revoked} == old(Role.HALT, 1, 2)
+
+
+def test_renew_extends_only_keys_that_would_expire_earlier(folder: Path) -> None:
+    done(folder, "set", "--beat-not-after", "20h")
+    assert "role beat is valid only until" in run(folder, "renew").stderr
+    now = clock.now().wall
+    done(folder, "renew", "--keys", "30d")
+    body = done(folder, "renew", "--keys", "2d", "--expires", "90d")
+    days = {
+        name: (key.not_after - now) // DAY_MS for name, key in body.keys.items() if key.not_after
+    }
+    assert days == dict.fromkeys(old(Role.BEAT, 1, 2), 30)
+    assert (body.expires - now) // DAY_MS == 90
 
 
 def test_retire_removes_only_the_given_key(folder: Path) -> None:
@@ -80,7 +102,7 @@ def test_threshold_changes_with_the_keys(folder: Path) -> None:
         for n in (7, 8, 9)
         for part in ("--new-key", builders.signer(Role.EPOCH, n).public.hex())
     ]
-    body = done(folder, "rotate", "--role", "epoch", *keys, "--threshold", 3)
+    body = done(folder, "rotate", "--role", "epoch", *keys, "--replace", "--threshold", 3)
     assert (ids(body, Role.EPOCH), body.roles.epoch.threshold) == (old(Role.EPOCH, 7, 8, 9), 3)
 
 
@@ -135,9 +157,9 @@ def test_without_options_a_document_is_renewed(folder: Path) -> None:
         (["revoke", "abcd", "--reason", "x"], BAD_DATA, "at least 8 digits"),
         (["revoke", "0" * 12, "--reason", "x"], BAD_DATA, "no key of version 2"),
         (["set-threshold", "--role", "epoch", 4], BAD_DATA, "fewer keys than its threshold"),
-        (["set", "--read-quorum", 1], BAD_DATA, "r + w > n"),
+        (["set", "--read-quorum", 1], BAD_DATA, "use --read-quorum 2 --write-quorum 2"),
         (["set", "--drift", "2"], USAGE, "--drift 2"),
-        (["set", "--ttl-max", "1ms"], BAD_DATA, "ttl_max_ms"),
+        (["set", "--ttl-max", "1ms"], BAD_DATA, "--ttl-max: must be"),
         (["revoke", builders.signer(Role.ROOT).key_id, "--reason", "x" * 513], BAD_DATA, "512"),
     ],
 )
@@ -158,7 +180,7 @@ def test_an_invalid_edit_writes_nothing(
 
 
 def test_no_keys_are_written_for_an_invalid_draft(folder: Path) -> None:
-    options = ["--role", "beat", "--generate", 1, "--out-keys", folder / "new", "--threshold", 2]
+    options = ["--role", "beat", "--generate", 1, "--out-keys", folder / "new", "--threshold", 4]
     assert run(folder, "rotate", *options).exit_code == BAD_DATA
     assert not (folder / "new").exists()
     (folder / "new").mkdir()
@@ -171,4 +193,4 @@ def test_no_keys_are_written_for_an_invalid_draft(folder: Path) -> None:
 @pytest.mark.parametrize("command", EDITS)
 def test_help_ends_with_an_example(command: str) -> None:
     result = CliRunner().invoke(epochgate, ["trust", command, "--help"])
-    assert f"Example:\n    epochgate trust {command}" in result.output
+    assert f"    epochgate trust {command}" in result.output.split("Example:")[1]

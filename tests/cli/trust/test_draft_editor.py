@@ -164,7 +164,7 @@ def test_orders_that_the_next_document_invalidates_are_warned_of(fleet: Fleet) -
         part for number in (7, 8) for part in ("--new-key", signer(Role.EPOCH, number).public.hex())
     ]
     out = fleet.folder / "draft.json"
-    result = run("rotate", "--role", "epoch", *keys, *fleet.peers(), "--out", out)
+    result = run("rotate", "--role", "epoch", "--replace", *keys, *fleet.peers(), "--out", out)
     assert result.exit_code == 0, result.output
     assert "epoch 1 is not signed by enough epoch keys of version 2" in result.stderr
 

@@ -33,7 +33,7 @@ def draft(folder: Path, *arguments: object, name: str = "draft.json") -> Path:
         if not path.exists():
             signer(Role.ROOT, number).save(path)
     out = folder / name
-    edit = arguments or ("rotate", "--role", "root", *keys)
+    edit = arguments or ("rotate", "--role", "root", "--replace", *keys)
     result = run(*edit, "--trust", folder / "trust.json", "--out", out)
     assert result.exit_code == 0, result.output
     return out

@@ -1,0 +1,64 @@
+"""Read drafts, and find and save versions of the trust document on this machine.
+
+A key holder may have only an old version of the trust document. The later versions are looked up in
+the folders of that file and of the draft, and each is verified with the one before.
+"""
+
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from sidecar import atomic_file, clock, file_kind, saved_text
+from sidecar.authority.signing import trust_draft
+from sidecar.authority.signing.trust_draft import Draft
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.core.objects.trust import Trust
+from sidecar.core.reason import ProtocolError
+from sidecar.file_kind import FileKind
+
+MODE = 0o644  # nothing in a trust document is secret
+
+
+def read_draft(path: Path) -> Draft:
+    """Read a draft, or a complete document, from a file.
+
+    Raises:
+        CliError: the file is neither.
+    """
+    try:
+        return trust_draft.read(saved_text.compact_json(path.read_bytes()))
+    except ProtocolError as error:
+        problem = file_kind.mismatch(path, FileKind.DRAFT, FileKind.TRUST) or (
+            f"is neither a draft nor a trust document ({error}); give a file that a command such "
+            "as `epochgate trust rotate` has written"
+        )
+        raise CliError(f"draft: {path}: {problem}", console.BAD_DATA) from None
+
+
+def find_predecessor(known: Trust, draft: Draft, *folders: Path) -> Trust:
+    """Return the document that a draft follows if it descends from `known`, otherwise `known`."""
+    if draft.body.version <= known.version + 1:
+        return known
+    found: list[Draft] = []
+    for path in (path for folder in folders for path in folder.glob("trust*.json")):
+        with suppress(OSError, CliError):
+            found.append(read_draft(path))
+    verified = {known.sha256: known}
+    for one in sorted(found, key=lambda one: one.body.version):
+        if before := verified.get(one.body.prev_sha256 or ""):
+            with suppress(ProtocolError):
+                verified[one.sha256] = before.open_successor(one.raw, clock.now().wall)
+    return verified.get(draft.body.prev_sha256 or "", known)
+
+
+def save_versions(documents: Sequence[Trust], folder: Path) -> list[Path]:
+    """Write documents as `trust-N.json`, and return the paths. No other content is replaced."""
+    paths = []
+    for document in documents:
+        path = folder / f"trust-{document.version}.json"
+        if path.exists() and saved_text.compact_json(path.read_bytes()) != document.raw:
+            path = folder / f"trust-{document.version}-{document.sha256[:16]}.json"
+        atomic_file.replace(path, document.raw, MODE)
+        paths.append(path)
+    return paths
