@@ -1,7 +1,6 @@
 """`epochgate demo`: run a fleet on this machine and check nine claims, in under a minute."""
 
 import asyncio
-import contextlib
 import signal
 import sys
 import tempfile
@@ -13,7 +12,7 @@ import click
 from sidecar import clock
 from sidecar.cli.demo.claims import BrokenError, Claims
 from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.demo.stay import stay
+from sidecar.cli.demo.stay import stay, watch
 from sidecar.cli.http_client import curl_command
 from sidecar.cli.local_fleet.fleet import running
 from sidecar.cli.output import console
@@ -66,6 +65,10 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     if folder is None:
         folder = Path(tempfile.mkdtemp(prefix="epochgate-demo-"))
     folder.mkdir(parents=True, exist_ok=True)
+    if (folder / "authority").exists():
+        raise console.CliError(
+            f"--dir: {folder} already contains the files of a fleet; name a new folder"
+        )
     if is_staying:
         stay(folder.resolve(), count)
         return
@@ -122,5 +125,4 @@ Still running. Try, in another terminal:
 Ctrl-C ends it.
 """
     )
-    with contextlib.suppress(KeyboardInterrupt):
-        sidecar.wait()
+    watch(fleet)

@@ -6,6 +6,7 @@ a policy with its test cases, and the keys to sign with.
 
 import contextlib
 import shlex
+import time
 from pathlib import Path
 
 from sidecar.cli.demo.fleet import DemoFleet
@@ -16,6 +17,7 @@ from sidecar.cli.local_fleet.processes import Process
 from sidecar.cli.output import console
 
 ENV = "demo.env"
+WATCH_S = 0.2
 # Longer than in the demo, whose leases have to expire: here, a busy machine must not cause denials.
 TIMING = Timing(ttl=4000, skew=250, interval=200, publish=100, poll=100, timeout=200)
 CASES = """\
@@ -49,8 +51,27 @@ def stay(folder: Path, count: int) -> None:
             sidecar.start()
             sidecar.wait_for("its gate opens", lambda sidecar=sidecar: _is_open(sidecar))  # type: ignore[misc]
         console.print_document(what_to_try(fleet))
-        with contextlib.suppress(KeyboardInterrupt):
-            fleet.sidecar.wait()
+        watch(fleet)
+
+
+def watch(fleet: DemoFleet) -> None:
+    """Wait for Ctrl-C, and report each process that ends; people end some to see what happens.
+
+    Raises:
+        CliError: the sidecar whose address was printed has ended.
+    """
+    alive = list(fleet.processes)
+    with contextlib.suppress(KeyboardInterrupt):
+        while True:
+            time.sleep(WATCH_S)  # macOS has no call that waits for any child without reaping it
+            for process in [process for process in alive if process.has_ended]:
+                alive.remove(process)
+                status = process.end() or 0
+                how = f"signal {-status}" if status < 0 else f"exit status {status}"
+                ended = f"{process.name} has ended ({how})"
+                if process is fleet.sidecar:
+                    raise console.CliError(f"{ended}, so the demo ends too; log: {process.log}")
+                console.print_text(f"warning: {ended}; log: {process.log}", err=True)
 
 
 def prepare(fleet: DemoFleet) -> None:
