@@ -1,0 +1,112 @@
+"""Stands in for `docker compose -f FILE up|run` where there is no Docker engine.
+
+Each container gets a read-only root, and the mounts, user, capabilities and command of its service.
+The programs are those of this environment, so the images are not tested. Run it as root in network
+and PID namespaces of its own: the containers share the first, and end with the second.
+"""
+
+import argparse
+import os
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import yaml
+
+from sidecar.cli.local_fleet.processes import valkey_server
+from tests.paths import ROOT
+
+# Image -> its user, the folder that belongs to this user, and its entry point.
+IMAGES = {
+    "epochgate": (17117, "/var/lib/epochgate", ["epochgate", "run"]),
+    "valkey/valkey": (999, "/data", []),
+}
+SYSTEM = ("/usr", "/bin", "/lib", "/lib64", "/dev", "/proc", sys.base_prefix, ROOT, sys.prefix)
+STORE = Path(".docker").resolve()
+
+
+def make_root(name, services):
+    root = Path(tempfile.mkdtemp(dir=STORE))
+    root.chmod(0o755)
+    addresses = {host: f"127.0.1.{number}" for number, host in enumerate(services, start=1)}
+    for path, text in {
+        "etc/hosts": "".join(f"{address} {host}\n" for host, address in addresses.items()),
+        "opt/epochgate/bin/python": f'#!/bin/sh\nexec {sys.executable} "$@"',
+        "opt/epochgate/bin/epochgate": f'#!/bin/sh\nexec {sys.executable} -m sidecar "$@"',
+        "opt/valkey-server": f'#!/bin/sh\nexec {valkey_server()} "$@" --bind {addresses[name]}',
+    }.items():
+        (root / path).parent.mkdir(parents=True, exist_ok=True)
+        (root / path).write_text(text)
+        (root / path).chmod(0o755)
+    return root
+
+
+def mounts(service, compose, folder):
+    """Yield the source, the target and the mode of each mount."""
+    owner, home, _ = IMAGES[service["image"].split(":")[0]]
+    yield from ((Path(path), str(path), "ro") for path in SYSTEM if Path(path).exists())
+    for name in service.get("secrets", []):
+        yield folder / compose["secrets"][name]["file"], f"/run/secrets/{name}", "ro"
+    for entry in service["volumes"]:
+        source, target, mode = f"{entry}:rw".split(":")[:3]
+        if source in compose["volumes"]:
+            source = STORE / source
+            source.mkdir(mode=0o700 if target == home else 0o755, exist_ok=True)
+            if target == home:  # a new volume gets the owner of the folder in the image
+                os.chown(source, owner, owner)
+        yield folder / source, target, mode
+
+
+def start(name, service, compose, folder):
+    root = make_root(name, compose["services"])
+    steps = [["mount", "--bind", "-o", "ro", root, root]]
+    for source, target, mode in mounts(service, compose, folder):
+        inside = root / target[1:]
+        (inside if source.is_dir() else inside.parent).mkdir(parents=True, exist_ok=True)
+        inside.touch()
+        steps.append(["mount", "--rbind", "-o", mode, source, inside])
+    for target, options in (entry[1:].split(":") for entry in service.get("tmpfs", [])):
+        (root / target).mkdir(parents=True)
+        steps.append(["mount", "-t", "tmpfs", "-o", options, "tmpfs", root / target])
+    owner, _, entrypoint = IMAGES[service["image"].split(":")[0]]
+    user, group = service.get("user", f"{owner}:{owner}").split(":")
+    capabilities = ",+".join(["-all", *service.get("cap_add", [])]).lower()
+    steps.append([
+        "exec", "chroot", root, "setpriv", "--reuid", user, "--regid", group, "--clear-groups",
+        f"--bounding-set={capabilities}", "env", "PATH=/opt/epochgate/bin:/opt:/usr/bin:/bin",
+        *service.get("entrypoint", entrypoint), *service["command"],
+    ])  # fmt: skip
+    script = " && ".join(shlex.join(map(str, step)) for step in steps)
+    return subprocess.Popen(["unshare", "--mount", "sh", "-c", script], stdout=sys.stderr)
+
+
+def main():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("-f", type=Path)
+    verbs = parser.add_subparsers(dest="verb")
+    verbs.add_parser("up").add_argument("--detach", action="store_true", required=True)
+    run = verbs.add_parser("run")
+    run.add_argument("--rm", "--no-deps", action="store_true")
+    run.add_argument("--workdir", choices=["/"])
+    run.add_argument("--user")
+    run.add_argument("--entrypoint", nargs=1)
+    run.add_argument("-v", action="append", default=[])
+    run.add_argument("name")
+    run.add_argument("command", nargs=argparse.REMAINDER)
+    options = parser.parse_args(sys.argv[2:])
+    compose, folder = yaml.safe_load(options.f.read_text()), options.f.resolve().parent
+    STORE.mkdir(exist_ok=True)
+    if options.verb == "run":
+        service = compose["services"][options.name] | {k: v for k, v in vars(options).items() if v}
+        service["volumes"] += options.v
+        sys.exit(start(options.name, service, compose, folder).wait())
+    for name, service in compose["services"].items():
+        container = start(name, service, compose, folder)
+        if "restart" not in service:
+            assert container.wait() == 0, name
+
+
+if __name__ == "__main__":
+    main()
