@@ -153,7 +153,7 @@ def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
     if stopped:
         count = reports.count_instances(len(stopped), len(members))
         console.print_text(f"The halt stops {count}: {reports.list_names(stopped)}", err=True)
-    elif members and scope.kind not in ("service", "instance"):
+    elif members and (scope.kind in ("model", "tenant") or not doubt):
         names = reports.list_names([member.name for member in members])
         console.print_text(f"The halt applies to such requests on: {names}", err=True)
     if scope.kind == "route" and outcome.names and scope.value in outcome.names.routes:
