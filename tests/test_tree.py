@@ -54,10 +54,13 @@ FOREIGN_NAMES = {"METHOD_NOT_ALLOWED"}  # status 405, RFC 9110
 
 BANNED_MODULES = {"utils", "util", "helpers", "helper", "common", "manager", "base", "misc"}
 
-# A source file that no test names -> what tests it instead.
+# A source file or folder that no test names -> what tests it instead.
 TESTED_ELSEWHERE = {
     "sidecar/cli/conformance/commands.py": "tests/conformance/test_against.py, as a command",
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
+    "sidecar/cli/check": "tests/cli/check/test_commands.py, through the list of checks",
+    "sidecar/cli/init": "tests/cli/init and tests/walkthroughs/test_init.py, as a command",
+    "sidecar/cli/up": "tests/cli/up and tests/walkthroughs/test_up.py, as a command",
     "sidecar/randomness.py": "everything that makes a key: tests/processes",
 }
 FILES_MAX = 16  # in one folder
@@ -217,7 +220,7 @@ TESTED = {module for source in read("tests") for module in imported_modules(sour
 def test_a_source_file_is_tested(path: Path) -> None:
     """By the test file of its name, or by one that imports it."""
     module = ".".join(path.with_suffix("").parts)
-    if str(path) not in TESTED_ELSEWHERE and module not in TESTED:
+    if TESTED_ELSEWHERE.keys().isdisjoint((str(path), str(path.parent))) and module not in TESTED:
         assert (ROOT / mirror(path)).is_file(), f"write {mirror(path)}"
 
 

@@ -144,3 +144,17 @@ def test_a_running_process_imports_nothing_of_the_command_line() -> None:
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.strip() == "[]"
+
+
+@pytest.mark.parametrize("typed", ["stauts", "STATUS"])
+def test_a_misspelt_command_gets_a_suggestion(typed, capsys):
+    assert status(typed) == 64
+    assert "did you mean 'status'" in capsys.readouterr().err
+
+
+def test_each_problem_of_a_policy_has_a_line_of_its_own(tmp_path, capsys):
+    (tmp_path / "policy.yaml").write_text("kind: GatePolicy\nspec: {a: 1, b: 2}")
+    assert status("policy", "check", str(tmp_path / "policy.yaml"))
+    lines = capsys.readouterr().err.splitlines()
+    assert len(lines) > 1
+    assert all(line.count("error: ") == 1 for line in lines)

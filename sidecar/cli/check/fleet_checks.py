@@ -37,7 +37,7 @@ def epoch(deployment: Deployment) -> Iterator[Finding]:
     elif fleet.policy is None or fleet.routes is None:
         yield Finding(
             "failed", f"no peer has the policy or the route table of epoch {newest.seq}",
-            "Start an authority, which publishes them again.",
+            "Publish the files of this epoch again with `epochgate policy publish`.",
         )  # fmt: skip
     else:
         yield Finding("ok", f"epoch {newest.seq} of the domain {fleet.trust.domain} is published")

@@ -134,9 +134,9 @@ def default_map(
         arguments: The rest of the command line.
     """
     if isinstance(command, click.Group):
-        if not arguments or (word := arguments[0]) not in command.commands:
-            return {}
-        return {word: default_map(root, f"{name} {word}", command.commands[word], arguments[1:])}
+        word, *rest = arguments or [""]
+        inner = command.get_command(root, word)
+        return {} if inner is None else {word: default_map(root, f"{name} {word}", inner, rest)}
     if not DEFAULTS.get(name):
         return {}
     trial = command.make_context(name, list(arguments), root, resilient_parsing=True)

@@ -92,7 +92,7 @@ def next_commands(plan: Plan, platform: Platform) -> list[str]:
 def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
     """Return what is left to do before production, one sentence in each line."""
     steps = [
-        "Give each folder in keys/offline to another person, and delete it here.",
+        "After the first epoch, give each folder in keys/offline to its holder, and delete it.",
         "Set up alerts, because the epoch and the trust document expire in 365 days.",
     ]
     if plan.peers:

@@ -73,7 +73,7 @@ def up(
         is_recognised = policy is None and (last.is_recognised if last.policy else bool(found))
         # With --policy, this policy also replaces one that the user has issued in the meantime.
         signed = ("", last.signed[1]) if policy and last.signed else last.signed
-        now = Record(str(address), chosen, is_recognised, urls, signed)
+        now = Record(str(address), chosen, is_recognised, urls, signed, last.in_force)
         now.save(folder)
         with contextlib.suppress(KeyboardInterrupt):
             _run(folder, now, server, found)

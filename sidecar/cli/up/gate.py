@@ -73,7 +73,7 @@ class Gate:
         values = Values(context_folder.read(self._folder))
         job = partial(
             gate_epoch.ensure, trust=self._target.trust, files=files, signed=self._record.signed,
-            load_keys=lambda: load_keys(values.keys("epoch")),
+            load_keys=lambda: load_keys(values.keys("epoch")), earlier=self._record.in_force,
         )  # fmt: skip
         try:
             current = self._target.run(job)
@@ -81,6 +81,7 @@ class Gate:
             self._children.check_running()
             raise CliError(f"up: {error}", console.BAD_DATA) from None
         self._record.signed = canonical.digest(files[0]), canonical.digest(files[1])
+        self._record.in_force = current.plan.blobs
         self._record.save(self._folder)
         deadline = boot_after(clock.now().boot, OPEN_MS)
 

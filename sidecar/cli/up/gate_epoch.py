@@ -37,6 +37,7 @@ async def ensure(
     files: tuple[bytes, bytes],
     signed: tuple[str, str] | None,
     load_keys: Callable[[], Sequence[Signer]],
+    earlier: Sequence[bytes],
 ) -> GateEpoch:
     """Return the newest epoch, after signing a new one if necessary.
 
@@ -46,10 +47,13 @@ async def ensure(
         files: The built policy and route table.
         signed: Their digests at the last start; None at the first start.
         load_keys: Returns the epoch keys.
+        earlier: The policy, route table and profile that were in force at the last start.
 
     Raises:
         CeremonyError: no epoch can be signed or published.
     """
+    # If the peers have lost their data, the authority restores the epoch, but not these objects.
+    await peer_objects.publish(peers, peer_objects.blob_commands(trust, [*files, *earlier]))
     before = await (find_newest(peers, trust) if signed is None else _restored(peers, trust))
     if before.epoch is None or (kept := before.plan) is None:
         plan = EpochPlan(*files, life_ms=FIRST_LIFE_MS)
@@ -83,7 +87,7 @@ async def _restored(peers: Sequence[Peer], trust: Trust) -> NewestEpoch:
                 await asyncio.sleep(POLL_S)
     except TimeoutError:
         raise CeremonyError(
-            "the peers have lost the epoch, and the authority has not restored it; run the command "
-            "in a new folder to start again with new keys"
+            "the peers have lost the newest epoch or its policy; if you issued that epoch, give "
+            "its policy with --policy FILE, or else start again in a new folder"
         ) from None
     return newest

@@ -20,6 +20,7 @@ class Record(msgspec.Struct):
         peers: URLs of the user's own peers; empty if they are embedded.
         signed: Digests of the policy and the route table that the command signed last. An empty
             digest makes the next start sign the file again.
+        in_force: The built policy, route table and profile of the epoch at the last start.
     """
 
     service: str = ""
@@ -27,6 +28,7 @@ class Record(msgspec.Struct):
     is_recognised: bool = False
     peers: tuple[str, ...] = ()
     signed: tuple[str, str] | None = None
+    in_force: tuple[bytes, ...] = ()
 
     def save(self, folder: Path) -> None:
         """Write the record to the folder of the gate."""

@@ -1,0 +1,161 @@
+"""Each check notices its fault in what was read from a real fleet.
+
+tests/walkthroughs/test_check.py breaks the processes themselves.
+"""
+
+import copy
+import socket
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from sidecar.cli.check import commands, service_checks
+from sidecar.cli.check.deployment import look_at
+from sidecar.cli.check.finding import list_names
+from sidecar.cli.check.observation import Sender
+from sidecar.cli.local_fleet.configuration import Timing
+from sidecar.cli.local_fleet.fleet import Fleet, running
+from sidecar.cli.options.peer_options import PeerOptions
+from sidecar.config.traffic import Address
+from tests.builders import DAY_MS
+
+
+@pytest.fixture(scope="module")
+def healthy(tmp_path_factory):
+    fleet = Fleet(tmp_path_factory.mktemp("fleet"), "test", Timing())
+    sidecar = fleet.add_sidecar("sidecar")
+    fleet.prepare()
+    files = commands._read_files(
+        PeerOptions(None, fleet.folder / "authority.yaml", ()), sidecar.file
+    )
+    seen = []
+
+    def is_open():
+        seen.append(look_at(files))
+        return any(one.body.state == "running" for one in seen[-1].fleet.sidecars.values())
+
+    with running(fleet):
+        fleet.start()
+        sidecar.start()
+        sidecar.wait_for("an open gate", is_open)
+    return seen[-1]
+
+
+@pytest.fixture
+def deployment(healthy):
+    fleet = replace(healthy.fleet)
+    for name in ("servers", "authorities", "beats", "sidecars"):
+        setattr(fleet, name, copy.deepcopy(getattr(fleet, name)))
+    with commands.check.make_context("check", []):
+        yield replace(healthy, fleet=fleet, local_state={"state": "running"})
+
+
+def problems(deployment, name):
+    found = commands.CHECKS[name](deployment)
+    return "\n".join(
+        f"{one.result}: {one.text} {one.advice}" for one in found if one.result != "ok"
+    )
+
+
+def with_config(deployment, kind, **changes):
+    changed = replace(getattr(deployment.files, kind), **changes)
+    return replace(deployment, files=replace(deployment.files, **{kind: changed}))
+
+
+@pytest.mark.parametrize(
+    "name", ["peers", "quorum", "config", "keys", "expiry", "epoch", "sidecars"]
+)
+def test_a_healthy_fleet_has_no_problem(deployment, name):
+    assert problems(deployment, name) == ""
+
+
+@pytest.mark.parametrize(
+    ("info", "says"),
+    [
+        ({"valkey_version": "6.2.14"}, "Upgrade"),
+        ({"role": "slave"}, "replica"),
+        ({"cluster_enabled": "1"}, "cluster"),
+        ({"maxmemory": "999999999999", "maxmemory_policy": "allkeys-lru"}, "deletes keys"),
+        ({"maxmemory": "100", "used_memory": "80"}, "80 %"),
+        ({"run_id": "same"}, "the same server as p1"),
+    ],
+)
+def test_an_unsuitable_server_is_named(deployment, info, says):
+    for server in deployment.fleet.servers.values():
+        server.update(info)
+    assert says in problems(deployment, "peers")
+
+
+def test_a_peer_without_beats_does_not_count_for_the_quorum(deployment):
+    del deployment.fleet.beats["p3"]
+    assert "no current beat reaches p3" in problems(deployment, "quorum")
+    assert "warning: 2 of 3" in problems(deployment, "quorum")
+
+
+@pytest.mark.parametrize(
+    ("authority_ms", "sidecar_ms", "says"),
+    [
+        (0, 500, ""),
+        (0, -3000, "failed: the clock of sidecar"),
+        (900, 900, "warning: the clock of th"),
+    ],
+)
+def test_clocks_are_compared_with_the_skew(deployment, authority_ms, sidecar_ms, says):
+    (authority,), (sidecar,) = (
+        deployment.fleet.authorities.values(),
+        deployment.fleet.sidecars.values(),
+    )
+    authority.ahead_ms, sidecar.ahead_ms = authority_ms, sidecar_ms
+    assert problems(deployment, "clocks")[: len(says) or None] == says
+
+
+@pytest.mark.parametrize(("days", "says"), [(340, "warning: epoch 1"), (366, "failed: epoch 1")])
+def test_the_end_of_the_epoch_is_announced(deployment, days, says):
+    found = problems(replace(deployment, now=deployment.now + days * DAY_MS), "expiry")
+    assert says in found
+    assert "epochgate epoch renew" in found
+
+
+def test_a_key_file_of_another_role_fails(deployment):
+    wrong = deployment.files.authority.log_key_file
+    changed = with_config(deployment, "authority", beat_key_file=wrong)
+    assert "no valid beat key" in problems(changed, "keys")
+
+
+def test_a_configuration_that_could_not_restart_fails(deployment):
+    sync = replace(deployment.files.sidecar.sync, quorum=1)
+    assert "sync.quorum" in problems(with_config(deployment, "sidecar", sync=sync), "config")
+
+
+def test_a_used_up_budget_fails(deployment):
+    audit = replace(deployment.files.sidecar.audit, disk_budget_bytes=1)
+    assert "failed: the audit log" in problems(
+        with_config(deployment, "sidecar", audit=audit), "disk"
+    )
+
+
+def test_a_gate_that_is_closed_only_by_its_status_port_fails(deployment):
+    (name,) = deployment.fleet.sidecars
+    deployment.local_state.update(instance=name, state="contained", reason="EG703")
+    assert [one.result for one in commands.CHECKS["sidecars"](deployment)] == ["failed"]
+
+
+def test_many_closed_gates_take_one_line(deployment):
+    (sender,) = deployment.fleet.sidecars.values()
+    body = msgspec.structs.replace(sender.body, state="contained", reasons=("EG102",))
+    deployment.fleet.sidecars = {f"pod-{number}": Sender(body, 0) for number in range(100)}
+    (line,) = problems(deployment, "sidecars").splitlines()
+    assert list_names(deployment.fleet.sidecars) in line
+    assert "and 95 more See: epochgate explain EG102" in line
+
+
+@pytest.mark.parametrize(("host", "result"), [("127.0.0.1", "ok"), ("0.0.0.0", "warning")])
+def test_a_service_that_other_machines_can_reach_is_a_way_around(deployment, host, result):
+    with socket.create_server((host, 0)) as service:
+        upstream = Address("127.0.0.1", service.getsockname()[1])
+        proxy = replace(deployment.files.sidecar.proxy, upstream=upstream)
+        changed = with_config(deployment, "sidecar", proxy=proxy)
+        assert [one.result for one in service_checks.ways_around(changed)] == [result]
+        assert problems(changed, "service") == ""
+    assert "status 502" in problems(changed, "service")

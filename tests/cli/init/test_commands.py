@@ -1,0 +1,134 @@
+"""The files of `epochgate init`; tests/walkthroughs runs the commands that it prints."""
+
+import subprocess
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from sidecar.cli.init import folder
+from sidecar.cli.main import epochgate
+from sidecar.cli.output import questions
+from sidecar.cli.scaffold import accounts, keys, option_values
+from sidecar.cli.scaffold.policies import READY_MADE
+from sidecar.config import read
+from sidecar.core.objects.trust import Role
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    return lambda line, **more: CliRunner().invoke(epochgate, line, **more)
+
+
+@pytest.mark.parametrize("policy", READY_MADE)
+def test_each_policy_passes_its_cases_and_permits_the_printed_request(run, tmp_path, policy):
+    assert run(f"init . --policy {policy} --port 9123").exit_code == 0
+    assert '"127.0.0.1:9123"' in (tmp_path / "routes.yaml").read_text()
+    assert run("policy test cases.yaml").exit_code == 0
+    made = READY_MADE[policy]
+    request = ["--path", made.path, "--method", "POST" if made.curl_options else "GET"]
+    explain = ["policy", "explain", "policy.yaml", "--routes", "routes.yaml", "-o", "json"]
+    assert '"decision": "permit"' in run([*explain, *request, *made.curl_options[:4]]).stdout
+
+
+def test_the_configurations_are_valid_and_repeat_no_default(run, tmp_path):
+    run("init . --peer a:1,b:1,c:1,d:1")
+    assert read.read_sidecar(tmp_path / "sidecar.yaml", {}).config.sync.quorum == 3
+    spec = yaml.safe_load((tmp_path / "sidecar.yaml").read_text())["spec"]
+    assert (list(spec["sync"]), list(spec["listen"])) == (["peers"], ["inbound"])
+    for name in ("sidecar", "authority", "authority-2"):
+        assert run(f"config check {name}.yaml --strict").exit_code == 0
+
+
+@pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes"])
+def test_no_secret_is_printed_or_gets_into_git(run, tmp_path, platform):
+    printed = run(f"init . --for {platform}").output
+    add = "git init -q && git add -A && git diff --cached"
+    public = printed + subprocess.check_output(add, shell=True, text=True)
+    assert "trust.json" in public
+    assert '"seed"' not in public
+    for name in (accounts.password_file("writer"), keys.key_file(Role.ROOT, 1)):
+        assert (tmp_path / name).read_text().strip() not in public
+        assert (tmp_path / name).stat().st_mode & 0o777 == 0o600
+
+
+def test_a_terminal_is_asked_until_each_answer_is_valid(run, tmp_path, monkeypatch):
+    monkeypatch.setattr(questions, "can_ask", lambda: True)
+    result = run("init .", input="My Fleet\nmine\n6379 6380 6381\nchat, embed\nOllama\n\n")
+    assert "try 'my-fleet'" in result.output
+    config = read.read_sidecar(tmp_path / "sidecar-embed.yaml", {}).config
+    assert [peer.port for peer in config.sync.peers] == [6379, 6380, 6381]
+    assert config.sync.peers[0].username == "mine-reader"
+    assert "127.0.0.1:11434" in result.stdout
+
+
+@pytest.mark.parametrize(
+    ("options", "says"),
+    [
+        ("--domain Prod", "--domain"),
+        ("--peer a:1 --peer redis://a:1", "listed twice"),
+        ("--peer redis://u:secret@a:1", "--peer"),
+        ("--service chat:8000", "--port"),
+        ("--service a_b --for kubernetes", "in Kubernetes"),
+        ("--listen 7990", "the service's port"),
+        ("--image 'a b'", "--image"),
+    ],
+)
+def test_a_mistake_is_explained_and_nothing_is_written(run, tmp_path, options, says):
+    result = run(f"init new {options}")
+    assert says in result.stderr
+    assert "secret" not in result.stderr
+    assert not list(tmp_path.iterdir())
+
+
+def test_existing_files_are_never_replaced(run, tmp_path):
+    run("init .")
+    before = (tmp_path / "trust.json").read_bytes()
+    assert "is not empty" in run("init .").stderr
+    assert (tmp_path / "trust.json").read_bytes() == before
+
+
+def test_a_failed_write_leaves_an_empty_folder(run, tmp_path, monkeypatch):
+    monkeypatch.setattr(folder, "ACCOUNTS_FILE", "trust.json/below-a-file")
+    assert run("init .").exit_code
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("text", ["80", ":80", "LOCALHOST:80", "http://127.0.0.1:80/v1/"])
+def test_an_address_is_read_as_people_type_it(text):
+    assert str(option_values.address(text)) == "127.0.0.1:80"
+
+
+@pytest.mark.parametrize("peers", ["", "--peer a:1,b:1,c:1"])
+def test_each_pod_in_kubernetes_gets_the_files_that_it_names(run, tmp_path, peers):
+    run(f"init . --domain prod --for kubernetes --service chat,embed --image r/e:1 {peers}")
+    top = yaml.safe_load((tmp_path / "kustomization.yaml").read_text())
+    generated = {
+        (kind, entry["name"]): {
+            file.partition("=")[0].rpartition("/")[2]: (tmp_path / file.split("=")[-1]).read_text()
+            for file in entry["files"]
+        }
+        for kind in ("configMap", "secret")
+        for entry in top[f"{kind}Generator"]
+    }
+    texts = [(tmp_path / name).read_text() for name in top["resources"]]
+    objects = [one for text in texts for one in yaml.safe_load_all(text)]
+    assert len({(one["kind"], one["metadata"]["name"]) for one in objects}) == len(objects)
+    used = {
+        (kind, source.get("name") or source["secretName"])
+        for one in objects
+        if one["kind"] in ("Deployment", "StatefulSet")
+        for volume in one["spec"]["template"]["spec"]["volumes"]
+        for kind in ("configMap", "secret")
+        if (source := volume.get(kind)) and not source.get("optional")
+    }
+    assert used == set(generated)
+    assert "image: epochgate" not in "".join(texts)
+    assert "render.sh example" not in "".join(texts)
+    first, second = (generated["secret", f"epochgate-authority-{n}"] for n in (1, 2))
+    assert first["beat.json"] != second["beat.json"]
+    assert "service: embed" in generated["configMap", "epochgate-sidecar-embed"]["sidecar.yaml"]
+    assert peers or "user prod-reader" in generated["configMap", "epochgate-peer"]["users.acl"]
+    for name in ("sidecar.yaml", "kubernetes/config/authority.yaml"):
+        assert run(f"config check {name} --trust trust.json").exit_code == 0

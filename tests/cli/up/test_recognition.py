@@ -1,0 +1,47 @@
+"""A service is recognised by the content of its answers, not by a status alone."""
+
+import asyncio
+
+import pytest
+from aiohttp import web
+
+from sidecar.cli.up.recognition import recognise
+from sidecar.config.traffic import Address
+
+REPLY = '{"jsonrpc": "2.0", "id": 1, "result": {}}'
+
+
+@pytest.mark.parametrize(
+    ("answers", "policy"),
+    [
+        ({"/v1/models": '{"data": []}'}, "openai"),
+        ({"/v1/models": 401}, "openai"),
+        ({"/v1/models": '{"data": [{"owned_by": "vllm"}]}'}, "vllm"),
+        ({"/v1/models": '{"data": []}', "/api/tags": '{"models": []}'}, "ollama"),
+        ({"*": '{"data": [{"owned_by": "llamacpp"}], "models": []}'}, "openai"),
+        ({"/v1/models": '{"data": []}', "/info": '{"router": "r", "model_id": "m"}'}, "tgi"),
+        ({"/v2/health/ready": ""}, "kserve-v2"),
+        ({"/v2/health/ready": 400, "/v2": '{"name": "triton", "extensions": []}'}, "triton"),
+        ({"/mcp": REPLY}, "mcp"),
+        ({"/mcp": f"id: 1\ndata:\n\nevent: message\ndata: {REPLY}\n\n"}, "mcp"),
+        ({"*": "<html>"}, None),
+        ({"*": 401}, None),
+        ({"*": "[" * 5000}, None),
+        ({}, None),
+    ],
+)
+async def test_the_policy_fits_the_answers(aiohttp_raw_server, answers, policy):
+    methods = []
+
+    async def handle(request):
+        methods.append(request.method)
+        answer = answers.get(request.path, answers.get("*", 404))
+        if isinstance(answer, int):
+            return web.Response(status=answer)
+        kind = "text/event-stream" if "event:" in answer else "application/json"
+        return web.Response(text=answer, content_type=kind, headers={"mcp-session-id": "1"})
+
+    server = await aiohttp_raw_server(handle)
+    assert await asyncio.to_thread(recognise, Address("127.0.0.1", server.port)) == policy
+    if policy is not None:
+        assert set(methods) == ({"GET", "POST", "DELETE"} if policy == "mcp" else {"GET"})

@@ -1,0 +1,142 @@
+"""Each `epochgate` command in the README, the docs and `--help` runs as it is written there.
+
+Upper-case words stand for values that readers fill in. Everything else is taken literally, ports
+and system folders included: each test has a network and mounts of its own.
+"""
+
+import contextlib
+import re
+import shutil
+import textwrap
+
+import click
+import pytest
+
+from sidecar.cli.main import COMMANDS, epochgate
+from tests.paths import ROOT
+from tests.walkthroughs.example_fleet import ExampleFleet
+from tests.walkthroughs.terminal import split_commands
+
+PAGES = [ROOT / "README.md", ROOT / "policies/README.md", *sorted((ROOT / "docs").glob("*.md"))]
+FIRST_STEPS = ("README.md", "docs/getting-started.md")
+# The `console` blocks of rollouts.md run in tests/policies/test_walkthrough.py, with their output.
+RUN_ELSEWHERE = {
+    "docs/cli.md": "it is made from the help texts",
+    "docs/keys.md": "test_key_rotation.py runs it under load",
+}
+# Commands that keep running -> what they print when they work.
+KEEP_RUNNING = {
+    r"epochgate up\b": "The gate is open",
+    r"epochgate run ": "status_listening",
+    r"epochgate demo --(keep|stay)": "Ctrl-C",
+    r"epochgate status .*--watch": "VALUE",
+    r"epochgate audit tail": "permit|deny|lifecycle",
+}
+# These take long and do not depend on the folder, so one run stands for all pages.
+SLOW = re.compile(r"epochgate (demo|conformance)\s*(#.*)?")
+CHANGES_FLEET = re.compile(r"epochgate (halt |clear|run|up|trust|intercept|epoch (iss|ren|roll))")
+IS_COMMAND = re.compile(r"(^|\s)epochgate\s")
+
+
+def page_commands(page):
+    text = page.read_text()
+    blocks = re.findall(r"^ *```sh\n(.*?)^ *```", text, re.MULTILINE | re.DOTALL)
+    prose = re.sub(r"```.*?```", "", text, flags=re.DOTALL)
+    blocks += re.findall(r"^    epochgate .*", prose, re.MULTILINE)
+    return [command for block in blocks for command in split_commands(textwrap.dedent(block))]
+
+
+def help_examples(command, name):
+    """Yield the commands of each help text, as a terminal of 80 columns shows them."""
+    context = click.Context(command, info_name=name, terminal_width=80)
+    shown = re.split(r"^ *Examples?:\n", command.get_help(context), flags=re.MULTILINE)
+    yield [one for text in shown[1:] for one in split_commands(text)]
+    if isinstance(command, click.Group) and command is not epochgate:
+        for word in command.list_commands(context):
+            yield from help_examples(command.get_command(context, word), word)
+
+
+TEXTS = {
+    **{
+        name: [[one for one in page_commands(page) if IS_COMMAND.search(one)]]
+        for page in PAGES
+        if (name := str(page.relative_to(ROOT))) not in (*RUN_ELSEWHERE, *FIRST_STEPS)
+    },
+    "--help": list(help_examples(epochgate, "epochgate")),
+    **{
+        f"{name} --help": list(help_examples(epochgate.get_command(None, name), name))
+        for name in COMMANDS
+    },
+}
+
+
+@pytest.fixture(scope="module")
+def shared(tmp_path_factory):
+    with contextlib.closing(ExampleFleet(tmp_path_factory.mktemp("shared"))) as fleet:
+        yield fleet.start()
+
+
+@pytest.fixture
+def own(tmp_path):
+    with contextlib.closing(ExampleFleet(tmp_path)) as fleet:
+        yield fleet.start()
+
+
+def attempt(fleet, command):
+    if SLOW.fullmatch(command):
+        return 0, ""
+    command = fleet.prepare(command)
+    for start, pattern in KEEP_RUNNING.items():
+        if re.match(start, command):
+            pid, output = fleet.terminal.start(fleet.outside(command), pattern)
+            fleet.terminal.end(pid)
+            return 0, output
+    status, output = fleet.terminal.attempt(command)
+    differs = status == 83 and "policy diff" in command
+    return 0 if differs else status, output
+
+
+@pytest.mark.parametrize("source", [name for name, texts in TEXTS.items() if any(texts)])
+def test_the_examples_work(source, request):
+    everything = "\n".join(command for commands in TEXTS[source] for command in commands)
+    if "intercept" in everything and not shutil.which("nft", path="/usr/sbin:/usr/bin"):
+        pytest.skip("needs nft")
+    fleet = request.getfixturevalue("own" if CHANGES_FLEET.search(everything) else "shared")
+    failed = []
+    for commands in dict.fromkeys(map(tuple, TEXTS[source])):
+        fleet.remove_new_files()
+        for command in commands:
+            status, output = attempt(fleet, command)
+            failed += [f"status {status}: {command}\n{output[-1500:]}"] * bool(status)
+    assert not failed, "\n".join(failed)
+
+
+def test_commands_within_sentences_work_or_only_lack_their_arguments(own):
+    mentions = {
+        mention
+        for page in PAGES
+        for mention in re.findall(r"`(epochgate [^`\n]+)`", page.read_text())
+        if mention != "epochgate up"  # it needs an earlier start, as in `up --help`
+    }
+    failed = []
+    for command in sorted(mentions):
+        own.remove_new_files()
+        status, output = attempt(own, command)
+        is_fragment = status == 64 and not re.search("No such|Invalid value|unexpected", output)
+        if status and not is_fragment:
+            failed.append(f"status {status}: {command}\n{output[-1500:]}")
+    assert len(mentions) > 40
+    assert not failed, "\n".join(failed)
+
+
+@pytest.mark.parametrize("page", FIRST_STEPS)
+def test_the_first_steps_work_in_an_empty_folder(page, isolated):
+    """tests/walkthroughs also installs the package, so that step is left out here."""
+    isolated.serve(8000)
+    statuses = []
+    for command in page_commands(ROOT / page):
+        if command.startswith("epochgate up"):
+            isolated.start(command, "The gate is open")
+        elif not command.startswith(("python3 -m venv", "pip install")):
+            statuses += re.findall(r"^HTTP/1.1 (\d+)", isolated.run(command), re.MULTILINE)
+    assert statuses == ["200", "503"]

@@ -1,0 +1,21 @@
+"""The two commands of the docs that `test_examples.py` leaves out, because they take long."""
+
+import pytest
+
+from tests.walkthroughs import terminal as terminals
+from tests.walkthroughs.test_examples import SLOW, TEXTS
+
+COMMANDS = {
+    command.partition("#")[0].strip()
+    for texts in TEXTS.values()
+    for commands in texts
+    for command in commands
+    if SLOW.fullmatch(command)
+}
+
+
+@pytest.mark.parametrize("command", sorted(COMMANDS))
+def test_the_example_works(command, terminal, monkeypatch):
+    monkeypatch.setattr(terminals, "COMMAND_S", 900)
+    status, output = terminal.attempt(command)
+    assert status == 0, output
