@@ -115,6 +115,14 @@ async def test_a_first_start_with_new_keys_finds_the_trust_document_on_the_peers
     install(authority, NEW)
     authority.start()
     assert (await next_beat(hand, NEW)).trust.version == 2
+
+    other = builders.make_trust(expires=1 << 50)  # somebody sets up the same domain again
+    raw = builders.epoch_bytes(other)
+    sha256 = builders.open_epoch(raw, other).sha256
+    hand.put(redis_keys.epoch_key("test", sha256), builders.epoch_bytes(other, signed_by=1))
+    hand.put(redis_keys.head_key("test"), sha256.encode())
+    assert "the old setup" in (await logged(authority, "epoch-denied"))["advice"]
+
     for server in hand.valkeys:
         server.stop()
     assert (await logged(authority, "too-few-peers"))["level"] == "error"

@@ -14,6 +14,7 @@ from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.log import checkpoint, cosignature, note
 from sidecar.core.log import tlog_witness as asking
 from sidecar.core.log.checkpoint import Checkpoint
+from sidecar.signer import FileSigner
 from tests import builders, witnesses
 from tests.audit.journals import KEY, SIGNER
 from tests.core.log.test_tlog_witness import head, proved
@@ -192,3 +193,12 @@ def test_the_key_of_a_log_comes_from_the_report_of_its_instance() -> None:
     ):  # fmt: skip
         assert known(origin) is None, origin
     assert known(f"epochgate/test/{name}", "other") is None
+
+
+async def test_a_new_key_cosigns_and_the_stored_checkpoint_stays_binding(server) -> None:
+    await ask(server, body(0, 5))
+    key = FileSigner(bytes(32))
+    server.witness.use_key(key)
+    assert (await ask(server, body(0, 3)))[0] == 409
+    line = (await ask(server, body(5, 9)))[1]
+    assert cosignature.find_cosignatures(signed(9) + line, [key.public])[1]

@@ -9,8 +9,10 @@ from sidecar import clock
 from sidecar.cli.output.console import BAD_DATA
 from sidecar.cli.trust import fleet_view
 from sidecar.core.instant import Now
-from sidecar.core.objects.trust import Role
-from tests.builders import signer
+from sidecar.core.issuer import governance
+from sidecar.core.objects.trust import LogHead, Role
+from sidecar.core.peers import redis_keys
+from tests.builders import beat_bytes, signer
 
 pytestmark = pytest.mark.redis
 
@@ -56,6 +58,33 @@ def test_an_epoch_that_was_issued_after_the_draft_is_noticed_at_publication(oper
     said = operator.enact(2).stderr
     assert "epoch 2 is in force, but the floor of version 2 is epoch 1" in said
     assert name in said
+
+
+def test_one_of_two_authorities_that_would_lose_its_keys_is_warned_of(operator, monkeypatch):
+    monkeypatch.setattr(fleet_view, "SETTLE_MAX_S", 0)
+    name = operator.put_running_fleet()
+    head = LogHead(origin=governance.origin("test", signer(Role.LOG).key_id), size=1, root="0" * 64)
+    raw = beat_bytes(
+        operator.fleet.trust, operator.epoch, number=2, issued_at=clock.now().wall, ttl_ms=60_000,
+        gov_log=head,
+    )  # fmt: skip
+    operator.put("SET", redis_keys.beat_key("test", signer(Role.BEAT, 2).key_id), raw)
+    keys = f"{key(Role.BEAT, 2)} {key(Role.LOG, 1)}"
+    said = operator.run(f"trust revoke {keys} --reason x PEERS").stderr
+    for text in ("still signs with beat key", "still uses log key", name):
+        assert text in said
+
+
+def test_witnesses_that_the_epoch_requires_are_counted(operator):
+    witness = signer(Role.WITNESS)
+    operator.run(f"trust add-key --role witness --new-key {witness.public.hex()} PEERS")
+    operator.enact(2)
+    operator.run(
+        "epoch issue PEERS --key epoch-1.key --key epoch-2.key --policy policy.json "
+        "--routes routes.json --max-audit-unacked 30s"
+    )
+    said = operator.run(f"trust revoke {witness.key_id} --reason x PEERS").stderr
+    assert "requires 1 witnesses, the trust document lists 0" in said
 
 
 def test_a_wrong_clock_does_not_put_an_expired_document_in_force(operator, monkeypatch):
