@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=schemas/routetable.v1alpha1.json
-# Triton serves its metrics on another port, so they need no exemption here.
+# Servers have a port of their own for metrics: 8002 in Triton, 8082 in MLServer.
 apiVersion: epochgate.io/v1alpha1
 kind: RouteTable
 metadata: {name: kserve-v2}

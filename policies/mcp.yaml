@@ -59,7 +59,7 @@ spec:
     - name: known-revision
       expression: |-
         !('mcp-protocol-version' in request.headers)
-          || request.headers['mcp-protocol-version'] in ['2025-03-26', '2025-06-18', '2025-11-25']
+          || request.headers['mcp-protocol-version'] in ['2025-03-26', '2025-06-18', '2025-11-25', '2026-07-28']
       message: mcp-protocol-version is not known here
     # Several headers of one name are joined by commas. The server might use one of the sessions,
     # and its log another.

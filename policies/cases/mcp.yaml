@@ -21,6 +21,13 @@ spec:
             - {name: Mcp-Session-Id, value: 1868a90c-8f5a-4c3e}
             - {name: MCP-Protocol-Version, value: "2025-06-18"}
       expect: {decision: permit, rule: permit-message}
+    - name: call a tool in the revision without sessions
+      given:
+        request:
+          headers:
+            - {name: Accept, value: "application/json, text/event-stream"}
+            - {name: MCP-Protocol-Version, value: "2026-07-28"}
+      expect: {decision: permit, rule: permit-message}
     - name: open a stream
       given:
         request:
