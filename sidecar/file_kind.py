@@ -51,12 +51,18 @@ class FileKind(Enum):
     KUBERNETES = "a Kubernetes manifest", "give it to kubectl"
     COMPOSE = "a Compose file", "give it to docker compose"
     WEB_PAGE = "a web page", "download the raw file instead"
+    MARKDOWN = "a Markdown code sample", "remove the lines with ``` at its start and end"
+    COMMENTED = "a file that begins with a // comment", "remove the comment"
     RICH_TEXT = "a rich text document", "save it as plain text"
     LFS_POINTER = "a Git LFS pointer", "to fetch the content, run: git lfs pull"
     EMPTY = "empty", ""
 
     def __init__(self, title: str, use: str) -> None:
         self.title, self.use = title, use
+
+    def advice(self, path: Path) -> str:
+        """Return the end of a message that says what to do with a file of this kind."""
+        return f"; {self.use.format(shlex.quote(str(path)))}" if self.use else ""
 
 
 # By the `kind` of a YAML file, or the type in a JSON file.
@@ -77,7 +83,7 @@ BY_NAME = {
     "application/vnd.in-toto+json": FileKind.EPOCH,
 }
 YAML_KINDS = frozenset({*BY_NAME.values(), FileKind.KUBERNETES, FileKind.COMPOSE})  # JSON is YAML
-_KIND_LINE = r"""^kind:[ \t]*["']?(\w+)"""
+_KIND_LINE = r"""^kind:[ \t]*["']?([^\s"',]+)"""
 _BY_PATTERN = {
     r"\A\Z": FileKind.EMPTY,
     r"\Ac2sp\.org/tlog-proof": FileKind.TLOG_PROOF,
@@ -105,9 +111,8 @@ def mismatch(path: Path, *wanted: FileKind) -> str | None:
         return None
     if found is FileKind.EMPTY:
         return "is empty"
-    use = f"; {found.use.format(shlex.quote(str(path)))}" if found.use else ""
     titles = " or ".join(kind.title for kind in wanted).replace(" or ", ", ", len(wanted) - 2)
-    return f"is {found.title}, not {titles}{use}"
+    return f"is {found.title}, not {titles}{found.advice(path)}"
 
 
 def recognize(path: Path) -> FileKind | None:
@@ -119,6 +124,8 @@ def recognize(path: Path) -> FileKind | None:
             text = saved_text.decode(file.read(_READ_MAX_BYTES)).strip()
     except (OSError, ValueError):
         return None
+    if text.startswith(("```", "//")) and "\n" in text:
+        return FileKind.MARKDOWN if text.startswith("`") else FileKind.COMMENTED
     named = re.search(_KIND_LINE, text, re.MULTILINE)
     found = BY_NAME.get(named[1]) if named else _of_json(text)
     matching = (kind for form, kind in _BY_PATTERN.items() if re.search(form, text, re.MULTILINE))

@@ -110,7 +110,7 @@ def read_any(
 ) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:
     """Read the kind of configuration that the file names; `trust` stands in for `trust.file`."""
     root = _parse(path, *KINDS)
-    kind = root.items.get("kind") if isinstance(root, Table) else None
+    kind = root.items["kind"]
     if isinstance(kind, Scalar) and kind.text == AUTHORITY:
         return _ConfigReader(path, AUTHORITY, environment, trust, files=files).result(_authority)
     return _ConfigReader(path, SIDECAR, environment, trust, files=files).result(_sidecar)
@@ -132,7 +132,7 @@ class _ConfigReader:
         self.name = _DEFAULT
         self.fields = {field.path: field for field in KINDS[kind]}
         root = _parse(path, kind)
-        nodes = self._read_file(root, kind)
+        nodes = self._read_file(root)
         nodes |= variables.read(environment, KINDS[kind], self.problems)
         self.warnings = variables.find_misspelt(environment, KINDS[kind])
         for field in self.fields.values():
@@ -167,12 +167,9 @@ class _ConfigReader:
             self._add_origin(field, f"spec.{field.path}", signed[field.path], trust_defaults.ORIGIN)
         return {field.path: signed[field.path] for field in left_out}
 
-    def _read_file(self, root: Node, kind: str) -> dict[str, Node]:
-        if not isinstance(root, Table):
-            raise ConfigError([Problem("", "must contain keys and values", root.origin)])
+    def _read_file(self, root: Table) -> dict[str, Node]:
         self._check_keys(root, "", ("apiVersion", "kind", "metadata", "spec"))
         self._check_constant(root, "apiVersion", API_VERSION)
-        self._check_constant(root, "kind", kind)
         metadata = root.items.get("metadata")
         if isinstance(metadata, Table):
             self._check_keys(metadata, "metadata", ("name",))
@@ -311,7 +308,7 @@ class _ConfigReader:
             self._add_origin(self.fields["audit.dir"], "spec.audit.dir", state / "audit", _DEFAULT)
 
 
-def _parse(path: Path, *kinds: str) -> Node:
+def _parse(path: Path, *kinds: str) -> Table:
     if other := file_kind.mismatch(path, *(file_kind.BY_NAME[kind] for kind in kinds)):
         raise ConfigError([Problem("", other, str(path))])
     try:
@@ -319,7 +316,15 @@ def _parse(path: Path, *kinds: str) -> Node:
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
         raise ConfigError([Problem("", f"cannot be read: {why}", str(path))]) from None
-    return yaml_document.parse(yaml_document.decode(raw, str(path)), str(path))
+    root = yaml_document.parse(yaml_document.decode(raw, str(path)), str(path))
+    if not isinstance(root, Table):
+        raise ConfigError([Problem("", "must contain keys and values", root.origin)])
+    # Without the right kind, errors about the other keys would only mislead.
+    kind = root.items.get("kind", root)
+    if not isinstance(kind, Scalar) or kind.text not in kinds:
+        problem = f"must be {' or '.join(map(repr, kinds))}"
+        raise ConfigError([Problem("kind", problem, kind.origin)])
+    return root
 
 
 def _section(values: Mapping[str, Any], kind: str, prefix: str) -> dict[str, Any]:

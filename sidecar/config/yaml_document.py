@@ -12,7 +12,7 @@ import yaml
 from yaml.nodes import MappingNode, ScalarNode, SequenceNode
 
 from sidecar import saved_text
-from sidecar.config.as_written.white_space import TabTolerantLoader
+from sidecar.config.as_written import white_space
 from sidecar.config.problem import ConfigError, Problem
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
@@ -86,7 +86,7 @@ def parse(
     if len(text) > max_bytes:
         raise ConfigError([Problem("", f"is longer than {max_bytes} bytes", source)])
     # The parser in C takes a tenth of the time, but the one in Python has better error messages.
-    loader = _FAST_LOADER if len(text) > MAX_BYTES else TabTolerantLoader
+    loader = _FAST_LOADER if len(text) > MAX_BYTES else white_space.TabTolerantLoader
     try:
         _refuse_references(text, source, loader)
         # A `---` at the end of a file begins an empty document.
@@ -95,6 +95,7 @@ def parse(
         what = " ".join(f"{error.context or ''} {error.problem or ''}".split())
         if error.context_mark is not None and error.problem_mark is not None:
             what += f"; it begins at {error.context_mark.line + 1}:{error.context_mark.column + 1}"
+        what += white_space.hint(text)
         raise ConfigError([Problem("", f"is not YAML: {what}", _at(source, error))]) from None
     # PyYAML passes some invalid escapes and directives to int() and chr(), which raise ValueError,
     # IndexError and others.
@@ -157,6 +158,10 @@ def _table(node: MappingNode, source: str, path: str, problems: list[Problem]) -
             continue
         key = key_node.value
         child = f"{path}.{key}" if path else key
+        if white_space.hint(key):
+            problem = "has a no-break space (U+00A0), which must be an ordinary space"
+            problems.append(Problem(child, problem, origin))
+            continue
         if key in items:
             problems.append(Problem(child, f"is set twice; first at {keys[key]}", origin))
             continue

@@ -37,6 +37,9 @@ COMMANDS = {
     "policy explain policy.yaml --routes {}": "routes.json",
     "policy explain policy.yaml --routes routes.json -f {}": "request.json",
     "policy replay --candidate policy.yaml --audit {}": "log.jsonl",
+    "trust export {}": "trust.json",
+    "trust show {}": "trust.json draft.json",
+    "epoch show {} --trust trust.json -o json": "epoch.json",
     "proof verify {} --key-file log.vkey": "proof.json",
     "proof verify proof.json --key-file {}": "log.vkey",
     "proof verify proof.json --key-file log.vkey --trust {}": "trust.json",
@@ -135,6 +138,36 @@ def test_the_suggested_command_takes_the_file(name, capsys):
     assert name in line
     wanted = 81 if KINDS[name] is FileKind.DRAFT else 0  # 81: signatures are missing
     assert status_of(line) == wanted, capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", COMMANDS)
+def test_a_code_fence_that_was_copied_along_is_named(command, capsys):
+    file = Path(COMMANDS[command].split()[0])
+    file.write_text(f"```\n{file.read_text()}\n```\n")
+    assert status_of(command.format(file)) != 0
+    assert "remove the lines with ```" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("text", ["replicas: 2", AUTHORITY.replace("Config", "")], ids=len)
+def test_a_file_without_a_known_kind_gets_no_errors_about_keys(text, capsys):
+    Path("other.yaml").write_text(text)
+    assert status_of("config check other.yaml") == 78
+    [error] = capsys.readouterr().err.splitlines()
+    assert error.endswith("kind: must be 'SidecarConfig' or 'AuthorityConfig'")
+
+
+@pytest.mark.parametrize(("form", "status"), [("reordered", 0), ("indented", 65)])
+def test_a_replay_does_not_pass_without_reading_a_record(form, status, capsys):
+    lines = Path("log.jsonl").read_text().splitlines()
+    Path("log.jsonl").write_bytes(b"\n".join(map(saved_forms.JSON[form], lines)))
+    assert status_of("policy replay --candidate policy.yaml --audit log.jsonl") == status
+    assert "unreadable" not in capsys.readouterr().out
+
+
+def test_each_mistake_in_a_policy_has_a_line_of_its_own(capsys):
+    Path("policy.yaml").write_text(Path("policy.yaml").read_text() + "  x: 1\n  y: 2\n")
+    assert status_of("policy check policy.yaml") == 65
+    assert len(capsys.readouterr().err.splitlines()) == 2
 
 
 def test_a_key_file_in_place_of_the_key_leads_to_the_right_option(capsys):

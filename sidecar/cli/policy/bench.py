@@ -15,6 +15,8 @@ from typing import Any
 import click
 
 from sidecar import __version__
+from sidecar.cli.manifests import loader, manifest
+from sidecar.cli.manifests.case import KIND
 from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.options.common_options import DURATION, EXISTING_FILE, text_output_option
 from sidecar.cli.output import console
@@ -98,6 +100,7 @@ def bench(
         ]
     else:
         if table is None:
+            manifest.refuse_other_kind(file_, loader.POLICY, KIND)
             raise click.UsageError("FILE is a policy: give its route table with --routes")
         routes = request.read_routes(table)
         compiled, start = request.read_policy(file_), request.read_request(described, routes)

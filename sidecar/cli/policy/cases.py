@@ -106,8 +106,9 @@ def load(
         OSError: A file cannot be read.
     """
     raw = path.read_bytes()
-    if file_kind.recognize(path) not in (None, FileKind.CASES, FileKind.EMPTY):
+    if file_kind.recognize(path) in file_kind.YAML_KINDS - {FileKind.CASES}:
         return None
+    manifest.refuse_other_kind(path, KIND)
     kind, root, reader = manifest.parse(path, raw)
     if kind != KIND:
         return None

@@ -109,7 +109,11 @@ def _case(file: Path | None, name: str) -> Fixture:
 
 def _parsed(file: Path) -> Node:
     if found := file_kind.recognize(file):
-        hint = "; choose a test case with --case NAME" if found is FileKind.CASES else ""
+        hint = (
+            "; choose a test case with --case NAME"
+            if found is FileKind.CASES
+            else found.advice(file)
+        )
         raise console.CliError(
             f"-f: {file}: is {found.title}, not a request{hint}", console.BAD_DATA
         )

@@ -1,9 +1,20 @@
 """Tabs and no-break spaces in YAML files."""
 
+import re
+
 import yaml
 from yaml.scanner import ScannerError
 
 _NO_BREAK_SPACE = "\xa0"  # text that was copied from a web page or a chat has them
+
+
+def hint(text: str) -> str:
+    """Return the end of a syntax error's message, if a no-break space may be the cause."""
+    found = re.search(f"[:-]{_NO_BREAK_SPACE}", text)
+    if found is None:
+        return ""
+    line = text.count("\n", 0, found.start()) + 1
+    return f"; line {line} has a no-break space (U+00A0), which must be an ordinary space"
 
 
 class TabTolerantLoader(yaml.SafeLoader):

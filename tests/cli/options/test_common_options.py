@@ -20,7 +20,7 @@ def test_duration_takes_units_up_to_days(said: str, ms: int) -> None:
     assert DURATION.convert(said, None, None) == ms
 
 
-@pytest.mark.parametrize("said", ["", "d", "4", "-1d", "1.5h", "1d1h", "1 d", "365days"])
+@pytest.mark.parametrize("said", ["", "d", "4", "-1d", "1,5h", "1h1d", "1M", "1y"])
 def test_duration_without_a_unit_or_with_another_is_refused(said: str) -> None:
     with pytest.raises(click.BadParameter):
         DURATION.convert(said, None, None)

@@ -29,3 +29,9 @@ def test_tabs_and_separators_that_mean_nothing_are_ignored(tmp_path, text):
 def test_indentation_with_other_characters_is_named(tmp_path, indent, name):
     with pytest.raises(ConfigError, match=f":5:1: .*indented with {name}"):
         read_sidecar(write(tmp_path, SIDECAR.replace("  service", f"{indent}service")), {})
+
+
+@pytest.mark.parametrize("key", ["apiVersion", "service", "file"])
+def test_a_no_break_space_after_a_key_is_named(tmp_path, key):
+    with pytest.raises(ConfigError, match="no-break space"):
+        read_sidecar(write(tmp_path, SIDECAR.replace(f"{key}: ", f"{key}:\xa0")), {})

@@ -118,6 +118,9 @@ def _file(path: Path, replay: Replay) -> Source:
     if file_kind.recognize(path) not in (None, FileKind.RECORDS, FileKind.EMPTY):
         raise CliError(f"--audit: {path}: {file_kind.mismatch(path, FileKind.RECORDS)}", BAD_DATA)
     _take(_saved_lines(path), replay, Progress(path.name, path.stat().st_size))
+    if replay.flips.unreadable and not replay.flips.records:
+        fix = "write one record per line, as `epochgate audit query -o json` and `jq -c` do"
+        raise CliError(f"--audit: {path}: no line is an audit record; {fix}", BAD_DATA)
     return Source(path, "file", READ, ["a file of records has no checkpoint"], replay)
 
 
@@ -128,7 +131,7 @@ def _saved_lines(path: Path) -> Iterator[bytes]:
     with path.open(encoding=encoding, errors="replace") as file:
         while line := file.readline(2 * record.MAX_BYTES):
             if text := line.lstrip("\ufeff").strip():
-                yield text.encode() + b"\n"
+                yield text.encode()
 
 
 def _take(lines: Iterator[bytes], replay: Replay, progress: Progress) -> None:
@@ -136,12 +139,19 @@ def _take(lines: Iterator[bytes], replay: Replay, progress: Progress) -> None:
     for line in lines:
         size += len(line)
         try:
-            replay.add(record.parse(line.removesuffix(b"\n")))
+            replay.add(_parse(line))
         except ProtocolError:
             flips.unreadable += 1
         if flips.records % TELL_RECORDS == 0:
             progress.show(flips.records, size)
     progress.end()
+
+
+def _parse(line: bytes) -> record.Record:
+    try:
+        return record.parse(line.removesuffix(b"\n"))
+    except ProtocolError:  # a log collector may have changed the order of keys or the spaces
+        return record.parse(saved_text.compact_json(line))
 
 
 def _size(folder: Path) -> int:
