@@ -93,6 +93,11 @@ class SimulatedSidecar(Machine):
         self._follower: Follower
         self._handled: Sent  # of the event under way
 
+    @property
+    def documents(self):
+        """The trust document and the epoch whose dates the sidecar reports."""
+        return self._follower.documents
+
     # -- life ------------------------------------------------------------------------------------
 
     def start(self) -> None:

@@ -134,16 +134,14 @@ class Stage:
         self._peers = tuple(SimulatedPeer(name, library) for name in names)
         self._network = Network(world, scenario, self._peers)
         self._truth = Truth(make_trust(scenario))
-        self._office = Office(world, self._network, scenario, self._truth)
+        self.office = Office(world, self._network, scenario, self._truth)
         self._attacker = Attacker(world, self._truth, library)
         self._thief = Thief(world, scenario, self._truth, library, self._peers)
         self._authorities: list[SimulatedAuthority] = [
             SimulatedAuthority(number, world, self._network, scenario, self._truth, self._clocks())
             for number in range(1, scenario.authorities + 1)
         ]
-        self._root = Root(
-            world, scenario, self._truth, self._office, self._authorities, self._thief
-        )
+        self._root = Root(world, scenario, self._truth, self.office, self._authorities, self._thief)
         self.promise = Promise(world, self._network, scenario, self._truth, self._authorities)
         config = FollowerConfig(
             service="model",
@@ -177,14 +175,19 @@ class Stage:
             for sidecar in self.sidecars:
                 sidecar.hinted(peer)
 
+    def start(self) -> None:
+        """Publish the first epoch, and start all processes within one beat interval."""
+        world = self._world
+        self.office.advance()
+        starts = [actor.start for actor in self._authorities]
+        for start in (*starts, *(actor.start for actor in self.sidecars)):
+            world.after(world.rng.randrange(self._scenario.interval_ms * NS_PER_MS), start)
+
     def play(self) -> None:
         """Run with faults, then without; raise ViolationError when an invariant is violated."""
         world, scenario = self._world, self._scenario
         faults_ns = scenario.faults_ms * NS_PER_MS
-        self._office.advance()
-        starts = [actor.start for actor in self._authorities]
-        for start in (*starts, *(actor.start for actor in self.sidecars)):
-            world.after(world.rng.randrange(scenario.interval_ms * NS_PER_MS), start)
+        self.start()
         self._plan_faults(faults_ns)
         end_ns = faults_ns + scenario.calm_ms * NS_PER_MS
         for sidecar in self.sidecars:
@@ -224,11 +227,11 @@ class Stage:
             (scenario.stop_every_ms, self._stop_machine),
             (scenario.misset_every_ms, lambda: rng.choice(self.sidecars).misset_clock()),
             (scenario.liars and scenario.ttl_ms, self._lie),
-            (scenario.advance_every_ms, self._office.advance),
-            (scenario.halt_every_ms, self._office.halt),
+            (scenario.advance_every_ms, self.office.advance),
+            (scenario.halt_every_ms, self.office.halt),
             (scenario.clear_every_ms, self._clear),
             (scenario.attack_every_ms, self._attacker.attack),
-            (scenario.twin_every_ms, self._office.twin),
+            (scenario.twin_every_ms, self.office.twin),
             (scenario.theft_every_ms, self._thief.strike),
             (scenario.raid_every_ms, self._thief.raid),
             (scenario.tamper_every_ms, self._thief.tamper),
@@ -325,8 +328,8 @@ class Stage:
 
     def _clear(self) -> None:
         for sidecar in self.sidecars:
-            self._office.latches.update((item.evidence, None) for item in sidecar.conflicts)
-        self._office.clear()
+            self.office.latches.update((item.evidence, None) for item in sidecar.conflicts)
+        self.office.clear()
 
     def _stop_authorities(self) -> None:
         for authority in self._authorities:
@@ -348,7 +351,7 @@ class Stage:
         self._root.hand_over()
         for authority in self._authorities:
             authority.revive()
-        self._office.republish()
+        self.office.republish()
         if self._scenario.clear_every_ms:
             self._clear()
-            self._office.clear_everything()
+            self.office.clear_everything()

@@ -367,7 +367,8 @@ class LeaseEvaluator:
         if best and (current is None or current.epoch_seq != agreement.epoch_seq):
             return best
         if best and current is not None and best[-1].deadline > current.deadline:
-            return best
+            # The end of the epoch or trust document may have shortened the lease of this very beat.
+            return () if best[-1].beat.sha256 == current.beat.sha256 else best
         if not best:
             # With a threshold of 1 nothing is reasons yet: the next beat of the issuer will do.
             for reason in reasons or (() if need == 1 else (Reason.THRESHOLD_NOT_MET,)):
