@@ -44,8 +44,8 @@ def _open_standard_streams() -> None:
 
 
 def main() -> None:
-    """Hand `run ...` to the processes and anything else to the command line."""
-    if sys.argv[1:2] == ["run"]:
+    """Hand `run ...` to the processes and its help and anything else to the command line."""
+    if sys.argv[1:2] == ["run"] and not {"-h", "--help"} & set(sys.argv):
         end_on_signals()
         _open_standard_streams()
         from sidecar.processes.run import run_main  # noqa: PLC0415, only the branch taken may import

@@ -29,5 +29,20 @@ Example:
     help="Configuration file of the sidecar or the authority.",
 )
 def run(role: str, config: Path) -> None:
-    """Run a sidecar or an authority until it receives SIGTERM."""
+    """Run a sidecar or an authority until it receives SIGTERM.
+
+    A sidecar stands in front of one service, and forwards requests while it holds a lease. An
+    authority signs the beats (heartbeats) from which sidecars get their leases. `epochgate init`
+    writes the configuration files for both. `epochgate up` runs a whole gate in one command.
+
+    The process logs JSON lines to standard output, and creates `state.dir` if it is missing.
+    Environment variables such as EPOCHGATE_SYNC__POLL override the configuration file.
+
+    After SIGTERM or Ctrl-C, a sidecar continues to serve for `drain.delay` (5s by default), and
+    then waits for running requests. A second Ctrl-C stops it at once. After SIGHUP, the process
+    reads its passwords and certificates again.
+
+    Exit status: 0 after a signal, 69 if a port, a file or a folder cannot be used, and 78 if the
+    configuration is invalid.
+    """
     sys.exit(run_role(role, config))

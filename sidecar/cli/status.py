@@ -112,8 +112,8 @@ def _warnings(value: Mapping[str, Any]) -> Iterator[str]:
         if entry["status"] != "ok":
             verb = "expired" if entry["status"] == "expired" else "expires"
             yield f"warning: {entry['name']} {verb} {expiry.format_left(entry['left_ms'])}"
-            yield f"  after it: {entry['effect']}"
-            yield f"  to do:    {entry['advice']}"
+            yield f"  effect: {entry['effect']}"
+            yield f"  to do:  {entry['advice']}"
 
 
 def fetch_state(url: str) -> dict[str, Any]:

@@ -18,7 +18,7 @@ def run(*arguments: str) -> subprocess.CompletedProcess[str]:
 def test_both_roles_are_offered_with_an_example() -> None:
     said = run("sidecar", "run", "--help")
     assert said.returncode == 0
-    for word in (*ROLES, "--config", "example"):
+    for word in (*ROLES, "--config", "Example", "SIGHUP", "Exit status"):
         assert word in said.stdout
 
 

@@ -86,18 +86,22 @@ ADVICE: dict[str, Advice] = {
         "Check the load and the queue length of the service. For slow models, raise the timeout."),
     "EG101": Advice(
         "The sidecar has not verified any epoch since it started, so it has no policy yet.",
-        "Run `epochgate status` to see whether the peers reply and whether there is an epoch."),
+        "Run `epochgate status` to see whether the peers reply and whether there is an epoch. "
+        "`epochgate check` tests the whole deployment."),
     "EG102": Advice(
-        "The sidecar forwards requests only while it holds a lease. The lease has expired, because "
-        "no fresh beat (signed heartbeat) extended it in time.",
-        "Run `epochgate status` to see the causes. Check that the authority publishes beats."),
+        "The sidecar forwards requests only while it holds a lease. The lease has expired, "
+        "because no fresh beat (signed heartbeat) extended it in time.",
+        "Run `epochgate status` to see the causes, and whether anything has expired. `epochgate "
+        "check` tests the peers, the authorities and the clocks."),
     "EG103": Advice(
         "The newest beat on a peer is too old to extend the lease.",
-        "Check that the authority is running and can reach this peer. Then compare the clocks of "
-        "the authority and of this node (`chronyc tracking`)."),
+        "Check that the authority is running and can reach this peer. `epochgate check` tests "
+        "this, and compares the clocks. If the fleet has a new trust document, `epochgate status` "
+        "shows whether the sidecar still uses an old one from `state.dir`."),
     "EG104": Advice(
         "The date of a beat is ahead of the wall clock of this node by more than `sync.skew`.",
-        "Check the time synchronisation (NTP) of this node and of the authority's machine."),
+        "Check the time synchronisation (NTP) of this node and of the authority's machine. "
+        "`epochgate check` compares the clocks."),
     "EG105": Advice(
         "The wall clock of this node jumped by more than `sync.step`. The sidecar has given up its "
         "lease. It gets a new lease when enough peers agree again.",
@@ -122,7 +126,8 @@ ADVICE: dict[str, Advice] = {
         "the halts."),
     "EG109": Advice(
         "The expiry date of the epoch has passed. This date is part of the signed epoch.",
-        "Issue the next epoch with the epoch keys. `epochgate epoch show` prints the expiry date."),
+        "Run `epochgate epoch renew` with the epoch keys. It signs the same content with a new "
+        "expiry date."),
     "EG110": Advice(
         "According to the clock of this node, the epoch is not valid yet. The start date is part "
         "of the signed epoch.",
@@ -211,10 +216,10 @@ ADVICE: dict[str, Advice] = {
         "Look at the row `measured` in `epochgate status`. Then check the disk or the mount that "
         "contains the files."),
     "EG405": Advice(
-        "A file in `state.dir` exists but is damaged. Without the data in this file, the sidecar "
-        "could accept an old epoch again.",
-        "Keep the file as evidence, and check the disk. Then restore the file or start a new "
-        "instance."),
+        "A file in `state.dir` is damaged or belongs to another domain. Without the data in this "
+        "file, the sidecar could accept an old epoch again.",
+        "Run `epochgate status` to see the cause. If the file is damaged, keep it as evidence and "
+        "check the disk. Then restore the file or start a new instance."),
     "EG406": Advice(
         "The sidecar could not write to `state.dir`. The data in this folder protects the sidecar "
         "against old epochs and beats.",
@@ -253,7 +258,8 @@ ADVICE: dict[str, Advice] = {
     "EG604": Advice(
         "An object was signed with a key that has expired or was revoked in the trust document.",
         "Find out which key signed the object, and look it up with `epochgate trust show`. If the "
-        "owner of the key has a new key, sign the object again with the new key."),
+        "owner of the key has a new key, sign the object again with the new key. `epochgate "
+        "check` lists the keys that have expired."),
     "EG605": Advice(
         "The root keys signed a trust document that does not follow the current trust document. "
         "Either its version is not the next version, or it names a different predecessor.",
@@ -262,7 +268,7 @@ ADVICE: dict[str, Advice] = {
     "EG606": Advice(
         "The expiry date of the trust document has passed. The sidecar gets no new lease until it "
         "has a newer trust document.",
-        "Sign a new version with the root keys. `epochgate trust show` prints the expiry date."),
+        "Run `epochgate trust renew`. Then sign the draft with the root keys, and publish it."),
     "EG607": Advice(
         "A beat or an epoch requires a newer trust document than this sidecar has. No peer serves "
         "the newer document.",
@@ -323,8 +329,8 @@ ADVICE: dict[str, Advice] = {
     "EG801": Advice(
         "Too few peers serve a fresh beat for the same epoch. The quorum (`sync.quorum`) is the "
         "number of peers that must agree.",
-        "Run `epochgate status` to see the last result of each peer. Then check the network to the "
-        "peers that fail."),
+        "Run `epochgate status` to see the last result of each peer. Then check the network to "
+        "the peers that fail. `epochgate check` tests each peer and the quorum."),
     "EG802": Advice(
         "A peer serves an old beat, epoch or trust document, although this sidecar has already "
         "accepted a newer one.",
@@ -334,7 +340,8 @@ ADVICE: dict[str, Advice] = {
         "Two different epochs, beats or trust documents have the same number, and both have valid "
         "signatures. Either a signer made a mistake, or signing keys were stolen.",
         "Run `epochgate evidence` to compare both versions. Find out who signed them before you "
-        "run `epochgate clear`."),
+        "run `epochgate clear`. If you have replaced `trust.file` to start over, give the sidecar "
+        "a new `state.dir` instead."),
     "EG804": Advice(
         "The new epoch does not follow the current epoch of this sidecar, because it names a "
         "different predecessor. The code also appears if the new epoch removes a service or a "
@@ -349,7 +356,7 @@ ADVICE: dict[str, Advice] = {
         "The number of a beat is far higher than the last number that this sidecar accepted from "
         "the same authority.",
         "Check whether the key of this authority was stolen. If so, replace the key with "
-        "`epochgate trust rotate`, which also resets the number."),
+        "`epochgate trust rotate --replace`, which also resets the number."),
     "EG807": Advice(
         "Too many sidecars of the fleet are missing, or use a different epoch or trust document. "
         "The epoch sets this limit.",

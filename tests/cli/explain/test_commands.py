@@ -39,3 +39,11 @@ def test_an_unknown_code_is_a_usage_error() -> None:
 def test_every_reason_has_advice_and_nothing_else_has() -> None:
     assert list(ADVICE) == [reason.code for reason in Reason]
     assert all(advice.means and advice.check for advice in ADVICE.values())
+
+
+@pytest.mark.parametrize(
+    ("code", "command"),
+    [("EG109", "epoch renew"), ("EG606", "trust renew"), ("EG103", "check"), ("EG801", "check")],
+)
+def test_the_advice_names_the_command_that_helps(code: str, command: str) -> None:
+    assert f"`epochgate {command}`" in ADVICE[code].check
