@@ -24,7 +24,7 @@ import uvloop
 from sidecar import escape
 from sidecar.config.problem import ConfigError
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import orphan_reaper
+from sidecar.processes.system import orphan_reaper, signals
 from sidecar.signer import KeyFileError
 
 __all__ = ["ROLES", "run", "run_main"]
@@ -48,6 +48,7 @@ async def _run_role(role: str, config: Path) -> None:
         reaping = tasks.create_task(orphan_reaper.reap())
         await _entry_point(role)(config)
         reaping.cancel()
+    signals.ignore_interrupts()
 
 
 def _print_errors(group: BaseExceptionGroup[Exception]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar import clock, saved_text
+from sidecar import clock, file_kind, saved_text
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.high_water_marks import START_OVER, Marks
@@ -32,10 +32,11 @@ def load_trust(path: Path) -> Trust:
     except OSError as error:
         raise StartError(f"trust document: {path}: {error.strerror}; set spec.trust.file") from None
     except ProtocolError as error:
-        raise StartError(
-            f"trust document: {path}: {error}; spec.trust.file must name a complete, signed trust "
-            "document, such as the trust.json of `epochgate trust init`"
-        ) from None
+        problem = file_kind.mismatch(path, file_kind.FileKind.TRUST) or (
+            f"{error}; spec.trust.file must name a complete, signed trust document, such as the "
+            "trust.json of `epochgate trust init`"
+        )
+        raise StartError(f"trust document: {path}: {problem}") from None
 
 
 def find_problem(file: Trust, used: Trust) -> str | None:

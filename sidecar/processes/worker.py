@@ -34,7 +34,7 @@ from sidecar.processes.parts.fence_key import fence_signer
 from sidecar.processes.parts.state_changes import StateChangeWatcher
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import fd_limit
+from sidecar.processes.system import fd_limit, signals
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.worker_config import HURRY, REPORT_S, WorkerConfig, WorkerStatus, receive
 from sidecar.proxy.server import Server
@@ -228,6 +228,7 @@ async def run_worker(channel: socket.socket) -> None:
         worker.report()
         worker.audit_log.journal.close()
     worker.log.info(logs.STOPPED)
+    signals.ignore_interrupts()
 
 
 def _notify(observers: Sequence[Callable[[Snapshot], None]], snapshot: Snapshot) -> None:

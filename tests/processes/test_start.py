@@ -21,6 +21,7 @@ def run(*arguments: str | Path) -> tuple[int, str]:
         [sys.executable, "-m", "sidecar", "run", *map(str, arguments)],
         capture_output=True, text=True, timeout=LIMIT_S, stdin=subprocess.DEVNULL, check=False,
     )  # fmt: skip
+    assert '"event": "library"' not in done.stdout  # such as "Unclosed client session"
     return done.returncode, done.stderr
 
 
@@ -100,13 +101,19 @@ def test_a_trust_document_that_was_edited_is_refused(sidecar: Sidecar) -> None:
     refused(sidecar, sidecar.folder / "sidecar.yaml", 69, "trust document", "trust.json")
 
 
-def test_a_missing_state_folder_is_created_for_its_owner_alone(sidecar: Sidecar) -> None:
+def test_a_missing_state_folder_and_a_misspelt_variable_are_only_warnings(
+    sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("EPOCHGATE_SYNC_POLL", "100ms")
     change(sidecar, "state", "dir", "else/where")
     try:
         listening(sidecar)
     finally:
         assert sidecar.end() == 0
     assert (sidecar.folder / "else/where").stat().st_mode & 0o777 == 0o700
+    warnings = {fact["event"]: fact for fact in sidecar.facts() if fact["level"] == "warning"}
+    assert warnings["state_created"]["folder"] == str(sidecar.folder / "else/where")
+    assert "EPOCHGATE_SYNC__POLL" in str(warnings["setting_ignored"]["problem"])
 
 
 def test_a_file_in_place_of_the_state_folder_is_named(sidecar: Sidecar) -> None:
@@ -115,8 +122,12 @@ def test_a_file_in_place_of_the_state_folder_is_named(sidecar: Sidecar) -> None:
 
 
 @pytest.mark.parametrize("which", ["inbound", "status"])
-def test_an_occupied_port_is_named_and_the_fence_key_is_kept(sidecar: Sidecar, which: str) -> None:
+@pytest.mark.parametrize("workers", ["1", "2"])
+def test_an_occupied_port_is_named_and_the_fence_key_is_kept(
+    sidecar: Sidecar, which: str, workers: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The process that uses the port may be the sidecar whose key the service knows."""
+    monkeypatch.setenv("EPOCHGATE_WORKERS", workers)
     key = sidecar.folder / "fence.key"
     key.write_text("theirs")
     change(sidecar, "fence", "keyFile", "fence.key")
@@ -218,3 +229,11 @@ def test_the_guarantee_is_logged_at_start_in_milliseconds(sidecar: Sidecar) -> N
         sidecar.end()
     event = next(fact for fact in sidecar.facts() if fact["event"] == "guarantee")
     assert event["superseded_epoch_honoured_ms_max"] == 1500
+
+
+def test_a_full_disk_at_the_first_start_leaves_no_empty_key(sidecar: Sidecar) -> None:
+    command = [sys.executable, "-B", "-m", "sidecar", "run", "sidecar", "--config"]
+    shell = ["sh", "-c", 'ulimit -f 0; exec "$@"', "sh", *command, sidecar.folder / "sidecar.yaml"]
+    done = subprocess.run(shell, capture_output=True, text=True, timeout=LIMIT_S, check=False)
+    assert (done.returncode, done.stderr[:20]) == (69, "error: instance key:")
+    assert not (sidecar.folder / "state" / "instance.key").exists()

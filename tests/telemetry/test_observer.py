@@ -251,3 +251,10 @@ def test_an_order_is_logged_once_with_its_scope(world: World) -> None:
 def test_nothing_is_logged_before_the_first_snapshot(world: World) -> None:
     world.observer.on_snapshot(CLOSED, builders.now())
     assert world.events() == []
+
+
+def test_a_cause_that_is_found_after_the_gate_has_closed_is_logged_once(world: World) -> None:
+    for faults in ((), (Reason.EPOCH_EXPIRED,), (), (Reason.EPOCH_EXPIRED,)):
+        snapshot = Snapshot(no_lease_reason=Reason.LEASE_EXPIRED, faults=faults)
+        world.observer.on_snapshot(snapshot, builders.now())
+    assert [line["causes"] for line in world.lines.read()] == [[], ["EG109"]]

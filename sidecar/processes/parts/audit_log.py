@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import __version__, atomic_file, clock, signer
+from sidecar import __version__, atomic_file, clock, saved_text, signer
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.sinks import cursor
 from sidecar.audit.write import disk_usage
@@ -106,7 +106,13 @@ def instance_key(state_dir: Path) -> FileSigner:
     """Return the key of this instance; the first start creates it."""
     path = state_dir / INSTANCE_KEY
     if not path.exists():
-        FileSigner(fresh_bytes(signer.SEED_BYTES)).save(path)
+        try:
+            FileSigner(fresh_bytes(signer.SEED_BYTES)).save(path)
+        except OSError as error:
+            if error.errno in atomic_file.NO_SPACE:
+                path.unlink(missing_ok=True)  # a part of a key would fail every later start
+            details = f"{system_message(error)}; check the volume of spec.state.dir"
+            raise StartError(f"instance key: {path}: {details}") from None
     return signer.load_own(path)
 
 
@@ -124,7 +130,7 @@ def digest_key(state_dir: Path, configured: Path | None) -> bytes:
     try:
         if configured is None and not path.exists():
             atomic_file.replace(path, fresh_bytes(audit_policy.KEY_BYTES).hex().encode() + b"\n")
-        return audit_policy.parse_key(path.read_bytes())
+        return audit_policy.parse_key(b"".join(saved_text.filled_lines(path.read_bytes())))
     except OSError as error:
         problem = system_message(error)
     except ProtocolError as error:

@@ -6,6 +6,7 @@ waits up to `drain.timeout` for running ones. A second request to end cuts both 
 """
 
 import asyncio
+import errno
 
 from sidecar.config.sections import Drain, Proxy
 from sidecar.core.decision.gate import Gate
@@ -20,7 +21,9 @@ from sidecar.telemetry.logs import Log
 
 def port_error(settings: Proxy, error: OSError) -> StartError:
     """Return the error for an inbound port that cannot be opened."""
-    details = f"{system_message(error)}; change spec.listen.inbound or stop what listens there"
+    details = f"{system_message(error)}; change spec.listen.inbound"
+    if error.errno in (errno.EADDRINUSE, None):  # errors about Unix sockets have no number
+        details += " or stop what listens there"
     return StartError(f"inbound port: {settings.inbound}: {details}")
 
 

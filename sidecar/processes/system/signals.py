@@ -3,13 +3,14 @@
 | signal | effect |
 |---|---|
 | SIGTERM, SIGINT, SIGQUIT | the process drains and ends |
-| SIGTERM or SIGINT again, at least `REPEAT_MIN_S` later | the process aborts what runs, and ends |
+| SIGTERM or SIGINT again | the process aborts what runs, and ends |
 | SIGHUP | the files of all credentials in use are read again |
 | SIGUSR1, SIGUSR2 | a log line, nothing else |
 
 The meanings are those of nginx, except that the first SIGTERM drains, as Kubernetes expects. A
 signal to a whole process group (from a terminal at Ctrl-C, timeout(1) or some supervisors) may
-reach a process twice within a moment. That counts as one request.
+reach a process twice within a moment. That counts as one request, so a second request must come
+`REPEAT_MIN_S` later. For two SIGINT, `KEY_REPEAT_MIN_S` is enough: people press Ctrl-C fast.
 
 Until `watch` is called, the handlers in `sidecar/__main__.py` apply.
 """
@@ -23,6 +24,7 @@ from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
 REPEAT_MIN_S = 1.0
+KEY_REPEAT_MIN_S = 0.03
 
 
 class Shutdown:
@@ -33,29 +35,32 @@ class Shutdown:
         hurried: Whether the process must end without waiting.
     """
 
-    __slots__ = ("_since", "_waits", "hurried", "requested")
+    __slots__ = ("_by_key", "_since", "_waits", "hurried", "requested")
 
     def __init__(self) -> None:
         self.requested = asyncio.Event()
         self.hurried = False
         self._since = 0.0
+        self._by_key = False
         self._waits: set[asyncio.Timeout] = set()
 
-    def request(self, *, repeatable: bool) -> bool:
+    def request(self, *, repeatable: bool, by_key: bool = False) -> bool:
         """Ask the process to end.
 
         Args:
             repeatable: Whether a later request means that the process must not wait any longer.
+            by_key: Whether the request is a Ctrl-C.
 
         Returns:
             Whether this request changed anything.
         """
         now = asyncio.get_running_loop().time()
         if not self.requested.is_set():
-            self._since = now
+            self._since, self._by_key = now, by_key
             self.requested.set()
             return True
-        if repeatable and not self.hurried and now - self._since >= REPEAT_MIN_S:
+        gap_s = KEY_REPEAT_MIN_S if by_key and self._by_key else REPEAT_MIN_S
+        if repeatable and not self.hurried and now - self._since >= gap_s:
             self.hurry()
             return True
         return False
@@ -92,9 +97,12 @@ def watch(log: Log, *, repeatable: bool = True) -> Shutdown:
     shutdown = Shutdown()
 
     def stop(number: signal.Signals) -> None:
-        if shutdown.request(repeatable=repeatable and number is not signal.SIGQUIT):
+        by_key = number is signal.SIGINT
+        if shutdown.request(repeatable=repeatable and number is not signal.SIGQUIT, by_key=by_key):
             effect = "stop at once" if shutdown.hurried else "drain"
-            log.info(logs.SIGNAL, signal=number.name, effect=effect)
+            can_hurry = by_key and repeatable and not shutdown.hurried
+            hint = {"advice": "Press Ctrl-C again to stop at once."} if can_hurry else {}
+            log.info(logs.SIGNAL, signal=number.name, effect=effect, **hint)
 
     def read_again() -> None:
         log.info(logs.SIGNAL, signal="SIGHUP", effect="read credentials")
@@ -110,3 +118,12 @@ def watch(log: Log, *, repeatable: bool = True) -> Shutdown:
     for number in (signal.SIGUSR1, signal.SIGUSR2):
         loop.add_signal_handler(number, ignore, number)
     return shutdown
+
+
+def ignore_interrupts() -> None:
+    """Ignore Ctrl-C from now on. Call it as the last step in the event loop of a process.
+
+    A loop that closes restores Python's handler, which would end the process with a traceback.
+    """
+    asyncio.get_running_loop().remove_signal_handler(signal.SIGINT)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)

@@ -96,6 +96,17 @@ async def test_digests_are_shown_and_each_change_is_logged_and_recorded_once(rig
     assert b"epochgate_integrity_measured_timestamp_seconds 1" in shown
 
 
+async def test_a_file_that_cannot_be_read_is_a_warning(rig: Rig, tmp_path: Path) -> None:
+    (tmp_path / "weights").unlink()
+    task = asyncio.get_running_loop().create_task(rig.measuring.run(None))
+    async with asyncio.timeout(LIMIT_S):
+        while '"problems": {"weights"' not in rig.lines.getvalue():
+            await asyncio.sleep(0.01)
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+    assert json.loads(rig.lines.getvalue().splitlines()[-1])["level"] == "warning"
+
+
 async def test_settings_that_differ_from_the_file_have_no_digest(rig: Rig, tmp_path: Path) -> None:
     task = asyncio.get_running_loop().create_task(rig.measuring.run(None))
     in_effect = fingerprint.digest(rig.loaded.origins)

@@ -7,10 +7,12 @@ import pytest
 from sidecar import credentials
 from sidecar.config.read import read_sidecar
 from sidecar.core.request.parent_decision import DecisionTokens, ParentClaim
+from sidecar.processes.parts import audit_log, parent_keys
 from sidecar.processes.parts.fence_key import fence_key, fence_signer
 from sidecar.processes.parts.parent_keys import ParentKeyFile, load_parent_keys, make_tokens
 from sidecar.processes.start_error import StartError
 from tests.config import builders
+from tests.saved_forms import each_text_form
 
 KEY, OTHER = bytes(range(32)), bytes(32)
 HEX = KEY.hex()
@@ -38,9 +40,7 @@ def test_the_path_is_relative_to_the_configuration(tmp_path: Path) -> None:
     assert config.parent_key_file == tmp_path / "parent.key"
 
 
-@pytest.mark.parametrize(
-    "text", [None, "", "00" * 31, "zz" * 32, f"{HEX}\n\n", f"{HEX}\n{HEX}\n{HEX}\n"]
-)
+@pytest.mark.parametrize("text", [None, "", "00" * 31, "zz" * 32, "\n\n", f"{HEX}\n{HEX}\n{HEX}\n"])
 def test_the_error_for_an_invalid_key_names_its_setting(tmp_path: Path, text: str | None) -> None:
     path = tmp_path / "parent.key"
     if text is not None:
@@ -119,3 +119,11 @@ def test_without_a_file_there_is_no_fence() -> None:
 def test_the_error_for_an_unwritable_key_names_its_setting(tmp_path: Path) -> None:
     with pytest.raises(StartError, match=r"spec\.fence\.keyFile"):
         fence_key(tmp_path / "missing" / "fence.key")
+
+
+@each_text_form
+def test_files_with_hex_keys_are_read_as_editors_save_them(tmp_path, save):
+    key, path = bytes(range(32)), tmp_path / "key"
+    path.write_bytes(save(key.hex() + "\n"))
+    assert parent_keys.load_parent_keys(path) == (key,)
+    assert audit_log.digest_key(tmp_path, path) == key

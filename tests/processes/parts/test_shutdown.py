@@ -34,3 +34,8 @@ async def test_a_drained_data_plane_holds_its_gate_and_accepts_no_connections() 
     assert json.loads(stream.getvalue())["event"] == logs.DRAINING
     with pytest.raises(ConnectionRefusedError):
         await asyncio.open_connection(host, port)
+
+
+def test_a_port_that_fails_for_another_cause_is_not_blamed_on_another_process() -> None:
+    error = shutdown.port_error(Proxy(Address("127.0.0.1", 80)), OSError(13, "Permission denied"))
+    assert str(error).endswith("Permission denied; change spec.listen.inbound")

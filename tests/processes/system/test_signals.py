@@ -73,7 +73,7 @@ async def test_every_process_survives_signals_that_end_other_programs(world: Wor
         for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
             os.kill(pid, number)
     await until(lambda: len(told(world, "none")) == 2 * len(before))
-    assert told(world, "read credentials") == ["SIGHUP"] * len(before)
+    await until(lambda: told(world, "read credentials") == ["SIGHUP"] * len(before))
     assert (await world.ask())[0] == 200
     assert await group(world) == before
 
@@ -207,3 +207,29 @@ async def test_results_and_errors_of_the_work_reach_the_caller() -> None:
     await shutdown.unless_hurried(asyncio.sleep(0))
     with pytest.raises(TimeoutError):
         await shutdown.unless_hurried(late())
+
+
+@both(drain=SLOW)
+async def test_ctrl_c_twice_in_quick_succession_ends_the_sidecar_cleanly(world: World) -> None:
+    await world.open()
+    pids = await group(world)
+    for _ in range(2):
+        for pid in reversed(pids):
+            os.kill(pid, signal.SIGINT)
+        await until(lambda: len(told(world, "drain")) == len(pids))
+        await asyncio.sleep(0.1)  # as fast as a finger
+    assert world.sidecar.wait() == 0
+    assert told(world, "stop at once") == ["SIGINT"]
+    assert [line["type"] for line in world.sidecar.records()][-1] == "stop"
+
+
+@pytest.mark.fresh
+async def test_ctrl_c_held_down_ends_the_sidecar_with_status_0(world: World) -> None:
+    await world.sidecar.start()
+    pid = world.sidecar.pid
+    async with asyncio.timeout(LIMIT_S):
+        while not os.waitid(os.P_PID, pid, os.WEXITED | os.WNOHANG | os.WNOWAIT):  # noqa: ASYNC222
+            os.kill(pid, signal.SIGINT)
+            await asyncio.sleep(0.005)
+    assert world.sidecar.wait() == 0
+    assert [line for line in world.sidecar.lines() if not line.startswith("{")] == []
