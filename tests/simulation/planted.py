@@ -112,6 +112,7 @@ LEASES = (
     Planted("beat_used_again", "Reading a beat again extends the lease.", [
         (FollowerState.is_newer, "beat.seq > mark.seq", "beat.seq >= mark.seq"),
         (LeaseCandidates.offer, "beat.seq > candidate", "beat.seq >= candidate"),
+        (LeaseEvaluator._choose_leases, "best[-1].beat.sha256 == current.beat.sha256", "False"),
     ], "I5", {"drift_ppm": 20_000}),
     Planted("nonce_counted_from_the_send", "A lease by nonce counts from the send of its round.", [
         (lease.grant, "nonce.boot, ttl_ms, terms), WallMs(nonce.wall",

@@ -16,7 +16,7 @@ from sidecar.core.instant import Now
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.halt import Order
-from sidecar.core.objects.trust import Trust
+from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
 
@@ -34,6 +34,7 @@ class EvaluatedReply:
         successor: The next trust document, verified, or None.
         faults: Reasons why other parts were dropped, in the order of their appearance.
         results: The sorted codes of all faults. Without a fault: `ok`, or `empty` without beats.
+            `ok` also precedes the codes of beats that a stopped authority has left behind.
     """
 
     beats: tuple[Beat, ...]
@@ -111,7 +112,30 @@ class ReplyEvaluator:
         successor = self._find_successor(event, faults, now)
         no_fault = "ok" if verified.beats or faults else "empty"
         results = tuple(sorted(reason.code for reason in faults)) or (no_fault,)
+        if faults and self._are_left_behind(faults, verified, usable, now):
+            results = ("ok", *results)
         return EvaluatedReply(usable, verified.orders, conflicts, successor, tuple(faults), results)
+
+    def _are_left_behind(
+        self,
+        faults: Mapping[Reason, None],
+        reply: VerifiedReply,
+        usable: tuple[Beat, ...],
+        now: Now,
+    ) -> bool:
+        """Return whether the peer has enough beats, and the last beat of a key explains the faults.
+
+        Such a beat stays on every peer after a rotation, and while one authority is down.
+        """
+        trust = self._trust
+        expected = {Reason.BEAT_STALE, Reason.NONCE_MISSING, Reason.ROLLBACK}
+        if trust.usable_keys(Role.BEAT, now.wall) != trust.keys[Role.BEAT]:
+            expected.add(Reason.KEY_REVOKED)  # also the reason for an expired key
+        return (
+            len({beat.issuer for beat in usable}) >= trust.role_keys(Role.BEAT).threshold
+            and expected.issuperset(faults)
+            and not any(self._state.is_older(beat) for beat, _ in (*reply.beats, *reply.stale))
+        )
 
     def _read_proofs(self, event: PeerReplied, reply: VerifiedReply) -> dict[str, Reason]:
         """Read the proofs that beats cover a report; return digest of the beat -> fault."""

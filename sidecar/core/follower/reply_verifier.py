@@ -8,6 +8,8 @@ Rules:
   signature, not one for each peer.
 * A hostile peer may serve any number of forged orders. Only some of them are checked at once; the
   next round continues where this one stopped.
+* Orders of revoked keys stay on the peers. They are dropped without a fault if they are drills, or
+  if a valid clear in the same reply has settled them, as in `OrderSet.without_void`.
 * A beat that names another trust document is not counted. If it names a newer version, peers are
   withholding a rotation (EG607). If it names an older one, the peer lags behind (EG802). If it
   names the same version with another digest, two documents were signed (EG803).
@@ -56,6 +58,14 @@ class VerifiedReply:
     faults: tuple[Reason, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class _VoidOrder:
+    """An order that names a revoked key, with the halt that it is about; None for a drill."""
+
+    reason: Reason
+    unverified_halt_id: str | None
+
+
 class ReplyVerifier:
     """Verifies replies of peers, identical bytes only once.
 
@@ -68,8 +78,8 @@ class ReplyVerifier:
         self._trust = trust
         self._terms = terms
         self._beats: dict[bytes, Beat | Reason] = {}
-        self._orders: dict[str, Order | Reason] = {}  # by the digest of the envelope
-        # Envelopes as a peer served them -> their orders. Only lists without an invalid order.
+        self._orders: dict[str, Order | _VoidOrder | Reason] = {}  # by the digest of the envelope
+        # Envelopes as a peer served them -> their orders. Only lists without a fault.
         self._order_sets: list[tuple[tuple[bytes, ...], tuple[Order, ...]]] = []
 
     @property
@@ -119,14 +129,22 @@ class ReplyVerifier:
         for envelopes, orders in self._order_sets:
             if envelopes == raws:
                 return orders
-        orders = tuple(self._verify_orders(raws, now, faults))
-        if len(orders) == len(raws):  # otherwise each reply must report its faults
+        found = tuple(self._verify_orders(raws, now, faults))
+        orders = tuple(order for order in found if isinstance(order, Order))
+        settled = {None, *(order.body.clears for order in orders)}
+        unsettled = [
+            order.reason
+            for order in found
+            if isinstance(order, _VoidOrder) and order.unverified_halt_id not in settled
+        ]
+        faults.update(unsettled)
+        if len(found) == len(raws) and not unsettled:  # otherwise each reply must report its faults
             self._order_sets = [(raws, orders), *self._order_sets[: SETS_MAX - 1]]
         return orders
 
     def _verify_orders(
         self, raws: Iterable[bytes], now: WallMs, faults: set[Reason]
-    ) -> Iterator[Order]:
+    ) -> Iterator[Order | _VoidOrder]:
         failed = 0
         for raw in raws:
             key = canonical.digest(raw)
@@ -138,7 +156,7 @@ class ReplyVerifier:
                     faults.add(Reason.OVERSIZE)
                     continue
                 order = self._orders[key] = _reason_of(self._open_order, raw, now)
-                failed += isinstance(order, Reason)
+                failed += not isinstance(order, Order)
             if isinstance(order, Reason):
                 faults.add(order)
             else:
@@ -166,8 +184,18 @@ class ReplyVerifier:
             raise ProtocolError(Reason.TYPE_CONFUSION, detail)
         return opened
 
-    def _open_order(self, raw: bytes, now: WallMs) -> Order:
-        return halt.open_order(raw, self._trust, now)
+    def _open_order(self, raw: bytes, now: WallMs) -> Order | _VoidOrder:
+        try:
+            return halt.open_order(raw, self._trust, now)
+        except ProtocolError as error:
+            if error.reason not in (Reason.KEY_REVOKED, Reason.THRESHOLD_NOT_MET):
+                raise
+            signatures = envelope.parse(raw, halt.MAX_BYTES).signatures
+            if self._trust.revoked.isdisjoint(key for key, _ in signatures):
+                raise
+            unverified = halt.parse_unverified(raw).body
+            about = unverified.clears or unverified.halt_id
+            return _VoidOrder(error.reason, None if unverified.scope.kind == "drill" else about)
 
     def _check_key_expiry(self, verified: Beat, now: WallMs) -> Reason | None:
         # Checked for each reply, because the key may expire while its beat is cached.

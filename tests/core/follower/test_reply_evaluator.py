@@ -14,7 +14,7 @@ from sidecar.core.follower.state import JUMP_MAX, FollowerState
 from sidecar.core.instant import WallMs
 from sidecar.core.lease.lease import Freshness, LeaseTerms
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects.trust import Floors, Mark, Role
+from sidecar.core.objects.trust import Floors, Mark, Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.high_water_marks import ObjectMark
 from sidecar.core.reason import Reason
@@ -186,3 +186,29 @@ def test_faults_of_a_peer_in_one_round_add_up(ear: EvaluatorWithState) -> None:
     config = this.summary("agreed", 5)
     assert config.findings == {A: ("EG103", Reason.POLICY_DIGEST_MISMATCH.code)}
     assert config.results == {A: "EG103"}
+
+
+@pytest.mark.parametrize(("threshold", "results"), [(1, ("ok", "EG103")), (2, ("EG103",))])
+def test_the_last_beat_of_a_stopped_authority_is_no_failure_of_the_peer(ear, threshold, results):
+    """Otherwise all peers would seem to be down after each rotation of beat keys."""
+    trust = builders.make_trust(roles={**builders.ROLES, Role.BEAT: (2, threshold)})
+    ear.hearing.set_trust(trust)
+    last = builders.beat_bytes(trust, FIRST, issued_at=builders.NOW - 4000)
+    found = ear.evaluate(last, builders.beat_bytes(trust, FIRST, number=2))
+    assert (found.results, found.faults) == (results, (Reason.BEAT_STALE,))
+
+
+def test_a_peer_that_rolls_one_authority_back_has_failed(ear):
+    ear.evaluate(beat(FIRST, 5, -4000))
+    assert ear.evaluate(beat(FIRST, 4, -4500), beat(FIRST, 1, number=2)).results == ("EG802",)
+
+
+def test_a_halt_of_a_revoked_key_is_a_fault_only_until_it_is_cleared(ear):
+    revoked = Revoked(keyid=builders.signer(Role.HALT).key_id, reason="old", at=builders.NOW)
+    ear.hearing.set_trust(builders.make_trust(revoked=(revoked,)))
+    clear = builders.order_bytes(TRUST, number=2, clears=HALT.body.halt_id)
+    key = redis_keys.halts_key("test")
+    for _ in range(2):  # the second time from the caches
+        assert ear.evaluate(more={key: (HALT.raw,)}).faults == (Reason.KEY_REVOKED,)
+        found = ear.evaluate(more={key: (HALT.raw, clear)})
+        assert (found.faults, [order.raw for order in found.orders]) == ((), [clear])
