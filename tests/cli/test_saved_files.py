@@ -170,6 +170,11 @@ def test_each_mistake_in_a_policy_has_a_line_of_its_own(capsys):
     assert len(capsys.readouterr().err.splitlines()) == 2
 
 
+def test_a_file_in_place_of_a_folder_is_named(capsys):
+    assert status_of("audit verify proof.json") == 64
+    assert "proof.json is a proof, not a folder" in capsys.readouterr().err
+
+
 def test_a_key_file_in_place_of_the_key_leads_to_the_right_option(capsys):
     assert status_of("proof verify proof.json --key log.vkey") == 65
     assert "use --key-file" in capsys.readouterr().err

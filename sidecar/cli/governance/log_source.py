@@ -16,7 +16,13 @@ TIMEOUT_S = 10
 
 
 def folder_source(folder: Path) -> tlog_client.Fetch:
-    """Return a function that reads files of the log from a folder."""
+    """Return a function that reads files of the log from a folder.
+
+    The folder may also be the state folder of an authority, or `governance` in it.
+    """
+    below = (folder / name for name in ("tiles", "governance/tiles"))
+    if not (folder / "tile").is_dir():
+        folder = next((one for one in below if one.is_dir()), folder)
 
     def fetch(path: str) -> bytes:
         try:

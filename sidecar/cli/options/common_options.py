@@ -1,5 +1,6 @@
 """Options and types of option values that many commands share."""
 
+import os
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -7,15 +8,33 @@ from typing import TypeVar
 
 import click
 
+from sidecar import file_kind
 from sidecar.config.as_written import spellings
 
 F = TypeVar("F", bound=Callable[..., object])
 
+
+class _Folder(click.Path):
+    """A folder. A file in its place is named as what it is."""
+
+    def convert(
+        self,
+        value: "str | os.PathLike[str]",
+        param: click.Parameter | None,
+        ctx: click.Context | None,
+    ) -> "str | bytes | os.PathLike[str]":
+        path = Path(value)
+        found = file_kind.recognize(path)
+        if found is not None and found is not file_kind.FileKind.EMPTY:
+            self.fail(f"{path} is {found.title}, not a folder{found.advice(path)}", param, ctx)
+        return super().convert(value, param, ctx)
+
+
 FILE = click.Path(path_type=Path, dir_okay=False)
-FOLDER = click.Path(path_type=Path, file_okay=False)
+FOLDER = _Folder(path_type=Path, file_okay=False)
 EXISTING_FILE = click.Path(path_type=Path, dir_okay=False, exists=True)
 EXISTING_PATH = click.Path(path_type=Path, exists=True)
-EXISTING_FOLDER = click.Path(path_type=Path, file_okay=False, exists=True)
+EXISTING_FOLDER = _Folder(path_type=Path, file_okay=False, exists=True)
 
 
 _DURATION = replace(spellings.DURATION, wanted="a duration like 500ms, 4s, 24h or 365d")

@@ -13,6 +13,7 @@ from pathlib import Path
 import click
 
 from sidecar import file_kind
+from sidecar.cli.context import defaults
 from sidecar.cli.manifests import folders, loader, unmatchable_rules
 from sidecar.cli.manifests.case import KIND
 from sidecar.cli.manifests.loader import load, load_policy, load_routes
@@ -58,6 +59,7 @@ class _LazyGroup(click.Group):
         if cmd_name not in _LAZY_COMMANDS:
             return super().get_command(ctx, cmd_name)
         found: click.Command = getattr(importlib.import_module(_LAZY_COMMANDS[cmd_name]), cmd_name)
+        defaults.add_option(f"policy {cmd_name}", found)
         return found
 
 

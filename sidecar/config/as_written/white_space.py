@@ -23,7 +23,7 @@ class TabTolerantLoader(yaml.SafeLoader):
     def scan_to_next_token(self) -> None:
         """Skip white space and comments; refuse indentation whose width is not certain."""
         while True:
-            super().scan_to_next_token()  # type: ignore[no-untyped-call]
+            super().scan_to_next_token()
             first = self.buffer[self.pointer]
             indents = self.allow_simple_key and not self.flow_level
             if first != "\t" and not (first == _NO_BREAK_SPACE and self._begins_line()):
@@ -34,8 +34,8 @@ class TabTolerantLoader(yaml.SafeLoader):
             if indents and self.buffer[end] not in "#\r\n\0":
                 name = "a tab" if first == "\t" else "a no-break space (U+00A0)"
                 problem = f"the line is indented with {name}; use ordinary spaces"
-                raise ScannerError(problem=problem, problem_mark=self.get_mark())  # type: ignore[no-untyped-call]
-            self.forward(end - self.pointer)  # type: ignore[no-untyped-call]
+                raise ScannerError(problem=problem, problem_mark=self.get_mark())
+            self.forward(end - self.pointer)
 
     def _begins_line(self) -> bool:
         return (

@@ -86,6 +86,10 @@ def test_a_whole_log_is_verified_and_says_what_was_not_checked(made: Path) -> No
     assert "  not checked  whether heartbeats on the peers name this log" in done.stdout
 
 
+def test_the_log_is_found_below_the_folder_of_its_journal(made: Path) -> None:
+    assert call(made, "verify", "--dir", made).exit_code == 0
+
+
 def test_entries_are_listed_oldest_first_with_controls_escaped(made: Path) -> None:
     done = call(made, "log", "--dir", made / "tiles")
     assert done.exit_code == 0, done.output
