@@ -19,10 +19,10 @@ class _Folder(click.Path):
 
     def convert(
         self,
-        value: "str | os.PathLike[str]",
+        value: str | os.PathLike[str],
         param: click.Parameter | None,
         ctx: click.Context | None,
-    ) -> "str | bytes | os.PathLike[str]":
+    ) -> str | bytes | os.PathLike[str]:
         path = Path(value)
         found = file_kind.recognize(path)
         if found is not None and found is not file_kind.FileKind.EMPTY:

@@ -72,7 +72,7 @@ def check(tmp_path, text, problem, seen):
          "6:17: spec.model.from: 'header' is not body"),
         ("model: {from: body, maxBytes: 2MiB}", False,
          "6:33: spec.model.maxBytes: must be 1B to 1MiB"),
-        ("parent: {required: ja, maxAge: 10s}", False,
+        ("parent: {required: ja, maxAge: 10s}", True,
          "6:22: spec.parent.required: 'ja' is not true or false"),
         ("audit: {headers: [authorization]}", True,
          "6:20: spec.audit.headers[0]: 'authorization' carries credentials and cannot be "
