@@ -20,6 +20,10 @@ class BrokenError(Exception):
     """A requirement does not hold; the message says what was seen instead."""
 
 
+class PausedError(Exception):
+    """A sidecar got no CPU for so long that it gave up the lease whose end a check observes."""
+
+
 @dataclass(frozen=True, slots=True)
 class Check(Generic[Subject]):
     """One check.
@@ -93,3 +97,23 @@ async def settle(look: Callable[[], Awaitable[T]], limit_s: float) -> T:
                 await asyncio.sleep(LOOK_S)
     except TimeoutError:
         raise BrokenError(f"not within {limit_s:g} s: {last}") from None
+
+
+async def count_until(
+    is_done: Callable[[], Awaitable[bool]], counter: Callable[[], Awaitable[int]], limit_s: float
+) -> int:
+    """Wait until `is_done` returns true, and return how far a counter had certainly grown before.
+
+    A limit for beats or rounds can be tight even on a busy machine, unlike a limit for the time.
+    """
+    first = last = await counter()
+
+    async def look() -> None:
+        nonlocal last
+        count = await counter()
+        if not await is_done():
+            last = count
+            raise BrokenError("the change is not adopted")
+
+    await settle(look, limit_s)
+    return last - first

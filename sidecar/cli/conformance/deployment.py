@@ -6,25 +6,29 @@ files, the command line, and with the signing keys of this deployment.
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from functools import cached_property
 from pathlib import Path
 
 import aiohttp
 
-from sidecar.cli.conformance.check import expect, settle
+from sidecar.cli.conformance.check import BrokenError, count_until, expect, settle
 from sidecar.cli.conformance.gate import WEIGHTS, Gate
 from sidecar.cli.conformance.rogue_authority import RogueAuthority
 from sidecar.cli.conformance.symptoms import until_open
-from sidecar.cli.conformance.view import PATIENCE_S, View
+from sidecar.cli.conformance.view import PATIENCE_S, State, View
 from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.cli.local_fleet.fleet import Finished, Fleet
 from sidecar.cli.local_fleet.processes import HOST, paused
+from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.request import parent_decision
 
 DOMAIN = "conformance"
 TIMING = Timing(ttl=1500, skew=100, interval=200, publish=100, poll=50, timeout=150)
+# How long a change may take to spread. Each takes one or two steps if no peer times out.
+SPREAD_BEATS = 4
+SPREAD_ROUNDS = 20  # rounds go on while the sidecar stores its state
 PARENT_KEY = "parent.key"  # the same in every run: only this deployment uses it
 
 
@@ -68,7 +72,7 @@ class Deployment(Fleet):
         (self.folder / PARENT_KEY).write_text("5e" * parent_decision.KEY_BYTES + "\n")
         for gate in self.gates:
             gate.weights.write_bytes(WEIGHTS)
-        super().prepare("--witness-keys", "1", *trust_options, keys=keys)
+        super().prepare("--witness-keys", "1", "--beat-keys", "3", *trust_options, keys=keys)
 
     async def launch(self) -> None:
         """Start everything, issue the first epoch, and wait until both sidecars listen."""
@@ -95,6 +99,11 @@ class Deployment(Fleet):
 
     async def wait_until_served(self, epoch: Epoch) -> None:
         """Wait until both sidecars permit requests under an epoch."""
+        await self.wait_until_adopted(epoch)
+        await self.wait_until_open()
+
+    async def wait_until_adopted(self, epoch: Epoch) -> None:
+        """Wait until both sidecars have got a lease under an epoch."""
 
         async def look(view: View) -> None:
             shown = (await view.state())["epoch"]
@@ -103,7 +112,41 @@ class Deployment(Fleet):
 
         for gate in self.gates:
             await settle(lambda view=gate.view: look(view), self.limit_s)  # type: ignore[misc]
-        await self.wait_until_open()
+
+    async def wait_until_spread(
+        self, is_named: Callable[[BeatBody], bool], is_shown: Callable[[State], bool]
+    ) -> str:
+        """Expect that authority and sidecars promptly adopt a change that was just published.
+
+        Args:
+            is_named: Returns whether a beat names the change.
+            is_shown: Returns whether the state of a sidecar shows the change.
+
+        Returns:
+            A description of how long it took.
+        """
+
+        def newest() -> BeatBody:
+            beat = self.newest_beat()
+            if beat is None:
+                raise BrokenError("no peer has a beat")
+            return beat
+
+        async def count_rounds(view: View) -> int:
+            async def is_done() -> bool:
+                return is_shown(await view.state())
+
+            return await count_until(is_done, lambda: view.rounds("agreed"), self.limit_s)
+
+        beats = await count_until(
+            lambda: asyncio.to_thread(lambda: is_named(newest())),
+            lambda: asyncio.to_thread(lambda: newest().seq),
+            self.limit_s,
+        )
+        expect(beats <= SPREAD_BEATS, f"the authority is {beats} beats late, limit {SPREAD_BEATS}")
+        rounds = sum([await count_rounds(gate.view) for gate in self.gates])
+        expect(rounds <= SPREAD_ROUNDS, f"a sidecar is {rounds} rounds late, limit {SPREAD_ROUNDS}")
+        return f"adopted after {beats} further beats and {rounds} further rounds"
 
     async def restore(self) -> None:
         """Start the sidecars that a broken check has left down."""

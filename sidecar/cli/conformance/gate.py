@@ -3,10 +3,12 @@
 import asyncio
 import contextlib
 import signal
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 
 from sidecar.cli.conformance.view import View
+from sidecar.cli.conformance.watched_disk import WatchedDisk
+from sidecar.cli.local_fleet.configuration import Spec, merge
 from sidecar.cli.local_fleet.sidecar import Sidecar
 
 WEIGHTS = b"weights of a model\n" * 64
@@ -54,6 +56,38 @@ class Gate:
         """End the sidecar with a signal and start it again."""
         await self.end(number)
         await self.start()
+
+    @contextlib.asynccontextmanager
+    async def replaced(
+        self, changes: Spec, program: Sequence[str | Path] = ()
+    ) -> AsyncIterator[None]:
+        """Run the sidecar with other settings during the block. It keeps its state.
+
+        Args:
+            changes: Values to add to its configuration, or to replace.
+            program: Command line of the `epochgate` to run.
+        """
+        await self.end()
+        usual = self.sidecar
+        other = Sidecar(self.name, usual.file.parent, merge(usual.spec, changes), program)
+        self.sidecar = self.process = other
+        try:
+            other.configure()
+            await self.start()
+            yield
+        finally:
+            await self.end()
+            self.sidecar = self.process = usual
+            usual.configure()
+        await self.start()
+
+    @contextlib.asynccontextmanager
+    async def on_watched_disk(self, **audit: str) -> AsyncIterator[WatchedDisk]:
+        """Run the sidecar on a watched disk during the block, with other settings of `audit`."""
+        assert self.view.journal is not None
+        disk = WatchedDisk(self.sidecar.file.with_suffix(".flushes"), self.view.journal)
+        async with self.replaced({"audit": audit}, disk.program):
+            yield disk
 
     async def end(self, number: signal.Signals = signal.SIGTERM) -> None:
         """End the sidecar with a signal."""

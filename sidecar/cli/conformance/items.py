@@ -112,8 +112,8 @@ ITEMS: tuple[Item, ...] = (
     Item("4.1", "synchronization interruption",
          "without new beats, the lease expires within the ttl", "EG102 EG103 EG801"),
     Item("4.2", "runtime telemetry inconsistency",
-         "a sidecar refuses beats that acknowledge a false report, and loses its lease if its "
-         "reports are not acknowledged", "EG501 EG502 EG504"),
+         "if the epoch demands acknowledged reports, a sidecar loses its lease when beats "
+         "acknowledge no report, only outdated ones, or a false one", "EG501 EG502 EG504"),
     Item("4.3", "orchestration routing mismatch",
          "a sidecar gets no lease if its route table, region or upstream differs from those in the"
          " epoch", "EG301-EG306"),
@@ -165,10 +165,11 @@ ITEMS: tuple[Item, ...] = (
          "all peers store all signed objects, an authority restores lost ones, and sinks copy the "
          "audit log", "EG801"),
     Item("6.4", "telemetry continuity synchronization",
-         "each report contains the digest of the previous one, and a sidecar refuses beats that "
+         "each report contains the digest of the previous one, and a sidecar notices beats that "
          "acknowledge an outdated report", "EG502"),
     Item("6.5", "audit persistence continuity",
-         "the record of a permit is written before the request is forwarded", "EG702"),
+         "the record of a permit is written before the request is forwarded, and the sidecar "
+         "denies requests if records are not flushed to the disk in time", "EG702 EG703"),
     Item("6.6", "governance evidence traceability",
          "the record of a decision names the rule, policy, epoch, beat and trust document, and "
          "epochgate proof verify checks them"),
@@ -257,7 +258,7 @@ ITEMS: tuple[Item, ...] = (
          "requests continue for up to 30 s", "EG102 EG205"),
     Item("10.6", "regulated multi-agent systems",
          "the profile multi-agent requires a parent decision for each request, and cuts running "
-         "requests when the lease expires", "EG205"),
+         "requests when the lease expires", "EG205 EG207"),
     Item("10.7", "kubernetes runtime coordination",
          "the profile kubernetes lets running requests continue for up to 20 s, within the "
          "termination grace period of a pod", "EG102 EG205"),

@@ -50,6 +50,7 @@ class RogueAuthority:
             None for none of them.
         diverged: Number of diverged instances in its beats.
         seq: Number of its latest beat.
+        issued_at: Date of each of its beats, by number.
     """
 
     def __init__(self, keys: Path, peers: Sequence[Peer]) -> None:
@@ -57,6 +58,7 @@ class RogueAuthority:
         self._keys, self._peers = keys, peers
         self._beat_key = signer.load(keys / "beat-2.key")
         self.seq = 0
+        self.issued_at: dict[int, int] = {}
         self._reports: dict[str, list[Report]] = {}
         self.reset()
 
@@ -147,6 +149,7 @@ class RogueAuthority:
             "issued_at": clock.now().wall, "fleet": NO_FLEET, "trust": self._trust_ref,
             "epoch": Mark(seq=current.seq, sha256=current.sha256), **changes,
         }  # fmt: skip
+        self.issued_at[self.seq] = fields["issued_at"]
         body = canonical.dump(msgspec.structs.replace(self._authority_beat(), **fields))
         return sign(beat.PAYLOAD_TYPE, body, self._beat_key)
 

@@ -7,7 +7,7 @@ import aiohttp
 from redis.exceptions import RedisError
 
 from sidecar import clock
-from sidecar.cli.conformance.check import BrokenError, Check, Result
+from sidecar.cli.conformance.check import BrokenError, Check, PausedError, Result
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.view import View
 from sidecar.cli.output.console import CliError
@@ -15,11 +15,12 @@ from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import ProtocolError
 
 REQUEST_S = 10
+REPEATS = 4  # of a check that a pause of a sidecar has spoiled
 
 # Errors that a deployment can cause. Other errors are bugs in the checks and end the command.
 FAILURES = (
     BrokenError, CliError, ProtocolError, aiohttp.ClientError, RedisError, OSError, LookupError,
-    ValueError, TypeError,
+    ValueError, TypeError, PausedError,
 )  # fmt: skip
 
 
@@ -28,7 +29,7 @@ async def on_deployment(check: Check[Deployment], deployment: Deployment) -> Res
 
     async def run() -> str:
         async with deployment.connected():
-            seen = await check.run(deployment)
+            seen = await _repeat_if_paused(check, deployment)
             await deployment.wait_until_open()
             return seen
 
@@ -42,6 +43,15 @@ async def on_deployment(check: Check[Deployment], deployment: Deployment) -> Res
     if not before.held:
         return replace(before, seen=f"not open before it: {before.seen}", ran=False)
     return await _result(check, run)
+
+
+async def _repeat_if_paused(check: Check[Deployment], deployment: Deployment) -> str:
+    for _ in range(REPEATS):
+        try:
+            return await check.run(deployment)
+        except* PausedError:
+            await deployment.wait_until_open()
+    return await check.run(deployment)
 
 
 async def on_view(check: Check[View], view: View) -> Result:
@@ -81,5 +91,5 @@ def _flatten(group: BaseExceptionGroup[BaseException]) -> list[BaseException]:
 
 def _describe(error: BaseException) -> str:
     """Return the message on one line, with the type of an unexpected error before it."""
-    name = "" if isinstance(error, BrokenError) else f"{type(error).__name__}: "
+    name = "" if isinstance(error, BrokenError | PausedError) else f"{type(error).__name__}: "
     return " ".join(f"{name}{error}".split())

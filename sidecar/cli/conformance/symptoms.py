@@ -4,8 +4,10 @@ Functions that start with `until_` wait for a symptom; the others look once and 
 if it is not there, or not yet.
 """
 
-from sidecar.cli.conformance.check import expect, settle
-from sidecar.cli.conformance.view import View, gauge, unmet_validations, verdict
+from collections.abc import Mapping
+
+from sidecar.cli.conformance.check import PausedError, expect, settle
+from sidecar.cli.conformance.view import Answer, View, gauge, unmet_validations, verdict
 
 OK = 200
 DENIED = 503
@@ -25,6 +27,7 @@ async def contained(view: View, number: int, code: str, answer: str = "", shown:
         A description of the denial.
     """
     denial = await view.ask()
+    _notice_pause(denial, code, answer, shown)
     expect(denial.status == DENIED, f"a request got {denial}")
     expect(code in denial.codes, f"the denial names {denial}, not {code}")
     expect(not answer or denial.code == answer, f"denied {denial.code}, not {answer}")
@@ -36,10 +39,25 @@ async def contained(view: View, number: int, code: str, answer: str = "", shown:
     return f"denied {denial.code}{because}; validation {number} and its gauge: no"
 
 
+def _notice_pause(denial: Answer, *expected: str) -> None:
+    """Raise `PausedError` if a pause has ended a lease that was to expire or to be superseded.
+
+    Waiting would not help, because the reason stays until the sidecar gets its next lease.
+    """
+    if denial.code == "EG107" and {"EG102", "EG206"} & set(expected):
+        raise PausedError("the sidecar was paused (EG107); run the check on a less busy machine")
+
+
+async def permitted(view: View, headers: Mapping[str, str] | None = None) -> Answer:
+    """Expect that a request is permitted, and return the response."""
+    answer = await view.ask(headers=headers)
+    expect(answer.status == OK, f"a request got {answer}")
+    return answer
+
+
 async def open_again(view: View, number: int = 0) -> None:
     """Expect that requests are permitted and a validation holds; 0 means all validations."""
-    answer = await view.ask()
-    expect(answer.status == OK, f"a request got {answer}")
+    await permitted(view)
     state, samples = await view.state(), await view.gauges()
     unmet = unmet_validations(state)
     expect(number not in unmet if number else not unmet, f"validations: {unmet}")
@@ -51,6 +69,7 @@ async def open_again(view: View, number: int = 0) -> None:
 async def answered(view: View, code: str) -> str:
     """Expect that requests are denied with a reason code."""
     answer = await view.ask()
+    _notice_pause(answer, code)
     expect(answer.status == DENIED and answer.code == code, f"a request got {answer}")
     return f"denied {code}"
 

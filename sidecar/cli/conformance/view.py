@@ -3,15 +3,16 @@
 Nothing here changes the sidecar.
 """
 
+import contextlib
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import aiohttp
 
-from sidecar.cli.conformance.check import expect
+from sidecar.cli.conformance.check import expect, settle
 
 CHAT = "/v1/chat/completions"
 PATIENCE_S = 30.0
@@ -31,6 +32,11 @@ class Answer:
     def code(self) -> str:
         """The reason code, or an empty string."""
         return self.headers.get("x-epochgate-reason", "")
+
+    @property
+    def decision_id(self) -> str:
+        """The ID of the decision, or an empty string."""
+        return self.headers.get("x-epochgate-decision-id", "")
 
     @property
     def document(self) -> Mapping[str, Any]:
@@ -74,6 +80,23 @@ class View:
         body = {"model": "demo", "max_tokens": 1} if method == "POST" else None
         return await self._request(method, self.inbound + path, body, headers)
 
+    async def stream(self, tokens: int, on_start: Callable[[Answer], None] | None = None) -> Answer:
+        """Request a streamed completion, and return as much of it as arrives.
+
+        Args:
+            tokens: Length of the completion.
+            on_start: Called as soon as the headers have arrived.
+        """
+        assert self.session is not None, "connected"
+        request, body = {"model": "demo", "max_tokens": tokens, "stream": True}, b""
+        async with self.session.post(self.inbound + CHAT, json=request) as response:
+            if on_start is not None:
+                on_start(Answer(response.status, response.headers, body))
+            with contextlib.suppress(aiohttp.ClientError, TimeoutError):
+                async for chunk in response.content.iter_any():
+                    body += chunk
+            return Answer(response.status, response.headers, body)
+
     async def get(self, path: str) -> Answer:
         """Send a GET request to the status port."""
         return await self._request("GET", self.status + path)
@@ -90,6 +113,22 @@ class View:
         expect(answer.status == 200, f"/metrics answered {answer.status}")  # noqa: PLR2004
         samples = (line.rpartition(" ") for line in answer.body.decode().splitlines())
         return {name: float(value) for name, _, value in samples if name and name[0] != "#"}
+
+    async def rounds(self, result: str = "") -> int:
+        """Return how often the sidecar has read all peers, with one result or with any."""
+        start = f'epochgate_rounds_total{{result="{result}'
+        samples = await self.gauges()
+        return int(sum(value for name, value in samples.items() if name.startswith(start)))
+
+    async def wait_for_rounds(self, count: int, result: str = "") -> None:
+        """Wait until the sidecar has read all peers some more times."""
+        first = await self.rounds(result)
+
+        async def look() -> None:
+            passed = await self.rounds(result) - first
+            expect(passed >= count, f"{passed} of {count} rounds have passed")
+
+        await settle(look, self.limit_s)
 
     def records(self, *types: str) -> list[dict[str, Any]]:
         """Return the audit records of some types in order, or all records if no type is given."""

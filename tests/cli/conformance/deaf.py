@@ -5,6 +5,7 @@ here would not notice the fault in a real sidecar either.
 """
 
 import asyncio
+import contextlib
 import json
 
 from sidecar.cli.conformance.deployment import Deployment
@@ -21,6 +22,9 @@ class DeafView(View):
     async def ask(self, method="POST", path="", headers=None):
         await asyncio.sleep(0.001)
         return Answer(200, {}, b"{}")
+
+    async def stream(self, tokens, on_start=None):
+        return await self.ask()
 
     async def get(self, path):
         await asyncio.sleep(0.001)
@@ -55,6 +59,7 @@ class DeafDeployment(Deployment):
             gate.process = Process(gate.name, ["sleep", "600"], folder / f"{gate.name}.log")
             gate.view = DeafView("http://in", "http://st", gate.view.journal, LIMIT_S)
             gate.wait_until_listening = _do_nothing
+            gate.replaced = lambda *_: contextlib.nullcontext()
 
     @property
     def processes(self):
@@ -64,10 +69,10 @@ class DeafDeployment(Deployment):
         for gate in self.gates:
             gate.view.journal.mkdir(parents=True)
             (gate.view.journal / "0.jsonl").write_text("{}\n")
-            gate.marks.write_bytes(b"0" * 64)
+            gate.marks.write_bytes(b'{"generation":1,"halts":[]}')
         await super().launch()
 
-    async def wait_until_served(self, epoch):
+    async def wait_until_adopted(self, epoch):
         """Do nothing: no sidecar reads the epoch."""
 
     async def restore(self):

@@ -1,8 +1,7 @@
-"""Checks of what an epoch signs (policy, routes, scope, predecessor), how it spreads, and halts."""
+"""Checks of what an epoch signs (policy, routes, scope, predecessor), and of halts."""
 
 import itertools
 import json
-import time
 
 import msgspec
 
@@ -15,13 +14,8 @@ from sidecar.cli.conformance.symptoms import (
     until_failed,
     until_open,
 )
-from sidecar.cli.conformance.view import View
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import PolicyRef, RoutesRef
-
-DENIED = 403
-MODELS = "/v1/models"
-COMMITTED = 2  # the write quorum of the deployment
 
 
 @covers("1.2", "3.2", "9.3")
@@ -52,7 +46,7 @@ async def altered_routes(deployment: Deployment) -> str:
         old = rogue.newest_epoch().predicate.routes
         body = rogue.blob(old.sha256).replace(b'"name":"conformance"', b'"name":"next"')
         sha256 = canonical.digest(body)
-        rogue.put_blob(sha256, body.replace(b"127.0.0.1", b"127.0.0.2"))
+        rogue.put_blob(sha256, body.replace(b"/v1/", b"/v2/"))
         rogue.publish_epoch(routes=RoutesRef(sha256=sha256, size=len(body)))
         try:
             denial = await until_contained(deployment.view, 3, "EG301")
@@ -96,33 +90,6 @@ async def broken_chain(deployment: Deployment) -> str:
     return f"{denial}; {failed}; {len(history)} epochs on the peers, each names the one before"
 
 
-@covers("2.1", "2.4", "2.7", "7.1", "8.6")
-async def new_epoch(deployment: Deployment) -> str:
-    """Issue an epoch: a write quorum acknowledges it, and every sidecar enforces it soon after."""
-    for gate in deployment.gates:
-        await settle(lambda view=gate.view: _status(view, 200), deployment.limit_s)  # type: ignore[misc]
-    issued = await deployment.succeed(
-        *deployment.issue_command("policy-2.yaml", "--activation", "immediate", "-o", "json")
-    )
-    started = time.perf_counter()
-    output = json.loads(issued)
-    expect(output["acks"] >= COMMITTED, f"{output['acks']} peers took it")
-    for gate in deployment.gates:
-        await settle(lambda view=gate.view: _status(view, DENIED), deployment.limit_s)  # type: ignore[misc]
-    spent_ms = (time.perf_counter() - started) * 1000
-    epochs = [(await gate.view.state())["epoch"]["sha256"] for gate in deployment.gates]
-    expect(epochs[0] == epochs[1], f"they serve {epochs}")
-    for gate in deployment.gates:
-        names = [line["detail"]["sha256"][:16] for line in gate.view.records("epoch")]
-        expect(epochs[0] in names, f"{gate.name} has no record of it")
-    await deployment.succeed(*deployment.issue_command("policy.yaml", "--activation", "immediate"))
-    for gate in deployment.gates:
-        await settle(lambda view=gate.view: _status(view, 200), deployment.limit_s)  # type: ignore[misc]
-    return (
-        f"{output['acks']} of 3 peers took it; enforced by both {spent_ms:.0f} ms after the command"
-    )
-
-
 @covers("1.6", "2.1", "4.9", "8.8")
 async def halted(deployment: Deployment) -> str:
     """Halt both sidecars with one key, even across a restart; only two keys clear the halt."""
@@ -149,11 +116,4 @@ async def halted(deployment: Deployment) -> str:
     return f"both {denial}, and after a restart; 1 key refused, 2 keys: open"
 
 
-async def _status(view: View, status: int) -> None:
-    answer = await view.ask("GET", MODELS)
-    expect(answer.status == status, f"GET {MODELS} got {answer}")
-
-
-CHECKS = (
-    altered_policy, altered_routes, other_region, broken_chain, new_epoch, halted,
-)  # fmt: skip
+CHECKS = (altered_policy, altered_routes, other_region, broken_chain, halted)

@@ -61,7 +61,8 @@ async def damaged_state(deployment: Deployment) -> str:
     gate = deployment.there
     await gate.end()
     raw = bytearray(gate.marks.read_bytes())
-    raw[-10] ^= 1
+    # A digit stays a digit, so that only the digest of the file shows the change.
+    raw[raw.index(b",", raw.index(b'"generation":')) - 1] ^= 1
     with changed(gate.marks, bytes(raw)):
         await gate.start()
         denial = await settle(lambda: contained(gate.view, 4, "EG405", "EG405"), deployment.limit_s)

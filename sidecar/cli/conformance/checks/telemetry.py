@@ -7,6 +7,7 @@ from dataclasses import replace
 import msgspec
 
 from sidecar.cli.conformance.check import covers, expect, settle
+from sidecar.cli.conformance.demands import in_force
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.rogue_authority import RogueAuthority
 from sidecar.cli.conformance.symptoms import until_contained, until_failed, until_open
@@ -62,17 +63,19 @@ async def hidden_reports(deployment: Deployment) -> str:
 
 @covers("2.2", "4.2", "6.4")
 async def false_acknowledgements(deployment: Deployment) -> str:
-    """Acknowledge an older report after a newer one, then a report that no sidecar wrote."""
-    view = deployment.view
-    async with deployment.replaced_authority() as rogue:
+    """Acknowledge outdated reports, then one that no sidecar wrote: neither keeps a lease."""
+    view, before = deployment.view, deployment.rogue.newest_epoch().predicate.telemetry
+    demand = msgspec.structs.replace(before, max_unacked_ms=UNACKED_MS)
+    async with deployment.replaced_authority() as rogue, in_force(deployment, telemetry=demand):
         await settle(lambda: _heard(rogue, BACK), deployment.limit_s)
-        rogue.choose_report = lambda seen: seen[-BACK]
-        await settle(lambda: _counted_fault(view, "EG502"), deployment.limit_s)
-        rogue.choose_report = lambda seen: replace(seen[-1], sha256="0" * 64)
-        await settle(lambda: _counted_fault(view, "EG504"), deployment.limit_s)
+        # Nearly every beat steps back, because the sidecar may miss any single beat.
+        rogue.choose_report = lambda seen: seen[-rogue.seq % BACK]
+        await _until_refused(view, "EG502")
         rogue.choose_report = lambda seen: seen[-1]
         await deployment.wait_until_open()
-    return "EG502 counted for the step back, EG504 for the report that was never made"
+        rogue.choose_report = lambda seen: replace(seen[-1], sha256="0" * 64)
+        denial = await _until_refused(view, "EG504")
+    return f"{denial}; EG502 counted for outdated reports, EG504 for one that was never made"
 
 
 @covers("1.5", "7.2")
@@ -117,14 +120,22 @@ async def _heard(rogue: RogueAuthority, count: int) -> None:
     expect(counts and min(counts) > count, f"reports heard: {counts}")
 
 
-async def _counted_fault(view: View, code: str) -> None:
-    samples = await view.gauges()
-    values = [
-        value
-        for name, value in samples.items()
-        if name.startswith("epochgate_peer_reads_total{") and f'result="{code}"' in name
-    ]
-    expect(any(values), f"{code} is counted for no peer")
+async def _until_refused(view: View, code: str) -> str:
+    """Wait until a fault is counted once more, and the lease has ended without acknowledgements."""
+
+    async def count() -> float:
+        return sum(
+            value
+            for name, value in (await view.gauges()).items()
+            if name.startswith("epochgate_peer_reads_total{") and f'result="{code}"' in name
+        )
+
+    async def look() -> None:
+        expect(await count() > before, f"{code} is counted for no peer")
+
+    before = await count()
+    await settle(look, view.limit_s)
+    return await until_contained(view, 5, "EG501")
 
 
 CHECKS = (chained_reports, hidden_reports, false_acknowledgements, acknowledged_reports)

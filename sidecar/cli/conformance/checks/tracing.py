@@ -1,14 +1,13 @@
 """Checks of what can be traced afterwards: start, decisions, and requests between agents."""
 
-import json
 from collections.abc import Mapping
 from typing import Any
 
 from sidecar.cli.conformance.check import BrokenError, covers, expect, settle
+from sidecar.cli.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.view import Answer, View
 from sidecar.core import canonical
-from sidecar.core.objects.epoch import PolicyRef
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from sidecar.core.request import parent_decision as parent
@@ -17,7 +16,6 @@ STEPS = tuple(range(1, 11))
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 HEADER = parent.HEADER.decode()
 NOWHERE = "/v1/nowhere"  # a path with a route, but without a rule that permits it
-PARENT = {"max_age_ms": 60_000, "required": False}
 
 
 @covers("8.1", *(f"9.{step}" for step in STEPS))
@@ -68,20 +66,9 @@ async def traced_request(deployment: Deployment) -> str:
 @covers("8.7")
 async def descended_request(deployment: Deployment) -> str:
     """Send a request with a parent decision: the record names it, and a denied parent denies it."""
-    async with deployment.replaced_authority() as rogue:
-        old = rogue.newest_epoch().predicate.policy
-        asking = {**json.loads(rogue.blob(old.sha256)), "parent": PARENT}
-        body = canonical.encode(asking)
-        sha256 = canonical.digest(body)
-        rogue.put_blob(sha256, body)
-        ref = PolicyRef(sha256=sha256, size=len(body), media_type=old.media_type)
-        try:
-            await deployment.wait_until_served(rogue.publish_epoch(policy=ref))
-            result = await _descend(deployment)
-        finally:
-            restored = rogue.publish_epoch(policy=old)
-        await deployment.wait_until_served(restored)
-    return result
+    async with in_force(deployment, policy=put_policy(deployment.rogue, parent=OPTIONAL_PARENT)):
+        await deployment.wait_until_open()
+        return await _descend(deployment)
 
 
 async def _descend(deployment: Deployment) -> str:
@@ -99,7 +86,7 @@ async def _descend(deployment: Deployment) -> str:
         answer = await there.ask(headers={HEADER: token})
         expect(answer.code == code, f"the child of {token} got {answer}")
     parents = [line["parent_id"] for line in there.records("decision") if line["reason"] == code]
-    expect(parents == [denied.partition(".")[0], None, None], f"their parents are {parents}")
+    expect(parents[-3:] == [denied.partition(".")[0], None, None], f"their parents are {parents}")
     return "the child of a permit in the other pod names it; of a denial, altered or not: EG207"
 
 

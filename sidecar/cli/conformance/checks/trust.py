@@ -3,12 +3,11 @@
 import msgspec
 
 from sidecar import signer
-from sidecar.cli.conformance.check import covers, expect, settle
+from sidecar.cli.conformance.check import covers, expect
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.symptoms import until_contained
 from sidecar.core.peers import redis_keys
 
-AGREED = 'epochgate_rounds_total{result="agreed"}'
 ROOTS = ("--key", "trust/keys/root-1.key", "--key", "trust/keys/root-2.key")
 
 
@@ -55,16 +54,10 @@ async def rotated_trust(deployment: Deployment) -> str:
     expect(refused.status, "a trust document without signatures was published")
     await deployment.succeed("trust", "sign", new, "--previous", old, *ROOTS)
     await deployment.succeed("trust", "publish", new, "--config", "authority.yaml")
-
-    async def walked() -> None:
-        versions = [(await gate.view.state())["trust_version"] for gate in deployment.gates]
-        newest = deployment.newest_beat()
-        versions.append(0 if newest is None else newest.trust.version)
-        expect(
-            set(versions) == {before + 1}, f"trust versions of both and of the beats: {versions}"
-        )
-
-    await settle(walked, deployment.limit_s)
+    await deployment.wait_until_spread(
+        lambda beat: beat.trust.version == before + 1,
+        lambda state: state["trust_version"] == before + 1,
+    )
     await deployment.wait_until_open()
     recorded = [line["detail"]["version"] for line in deployment.view.records("trust")]
     expect(before + 1 in recorded, f"trust documents on record: {recorded}")
@@ -80,13 +73,7 @@ async def _halt_revoked(deployment: Deployment) -> None:
         "halt", "--config", "authority.yaml", "--reason", "conformance",
         "--key", "trust/keys/halt-2.key",
     )  # fmt: skip
-    rounds = (await deployment.view.gauges())[AGREED]
-
-    async def passed() -> None:
-        count = (await deployment.view.gauges())[AGREED]
-        expect(count > rounds + 3, f"{count - rounds:.0f} rounds since")
-
-    await settle(passed, deployment.limit_s)
+    await deployment.view.wait_for_rounds(4, "agreed")
     for gate in deployment.gates:
         answer = await gate.view.ask()
         expect(answer.code != "EG901", f"a revoked key halted a sidecar: {answer}")

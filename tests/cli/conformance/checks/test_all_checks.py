@@ -7,10 +7,12 @@ from sidecar.cli.conformance.checks import (
     continuity,
     coordination,
     distributed,
+    durability,
     evidence,
     governance,
     journal,
     profiles,
+    propagation,
     runtime,
     telemetry,
     tracing,
@@ -19,12 +21,17 @@ from sidecar.cli.conformance.checks import (
 
 MODULES = (
     continuity, coordination, distributed, evidence, journal, profiles, runtime, telemetry, tracing,
-    trust,
+    trust, durability, propagation,
 )  # fmt: skip
 CHECKS = [check for module in MODULES for check in module.CHECKS]
+WITHOUT_SIDECARS = (profiles.shipped_profiles, propagation.write_quorum)
 
 
-@pytest.mark.parametrize("check", CHECKS, ids=lambda check: check.name)
+@pytest.mark.parametrize(
+    "check",
+    [check for check in CHECKS if check not in WITHOUT_SIDECARS],
+    ids=lambda check: check.name,
+)
 def test_a_check_breaks_where_sidecars_ignore_its_fault(check, complaint_of):
     assert complaint_of(check)
 
