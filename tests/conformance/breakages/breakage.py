@@ -1,0 +1,57 @@
+"""A breakage is a small change of the product that one conformance check has to notice."""
+
+import re
+import shutil
+from dataclasses import dataclass
+
+from tests.paths import ROOT
+
+FOLDERS = ("sidecar", "policies")
+NOTICED, MISSED, UNCLEAR = "noticed", "MISSED", "UNCLEAR"
+
+
+@dataclass(frozen=True, slots=True)
+class Breakage:
+    """One breakage.
+
+    Attributes:
+        check: Name of the check that has to fail.
+        name: What the broken product does wrong.
+        complaint: Regular expression for the message of the check. A check that fails for another
+            reason, such as the load of the machine, has not noticed the breakage.
+        file: The file to change, relative to the package.
+        old: Text that occurs exactly once in the file.
+        new: Text that replaces it.
+    """
+
+    check: str
+    name: str
+    complaint: str
+    file: str
+    old: str
+    new: str
+
+    def __str__(self):
+        return f"{self.check}/{self.name}"
+
+    def changed_text(self):
+        """Return the text of the broken file."""
+        text = (ROOT / "sidecar" / self.file).read_text()
+        count = text.count(self.old)
+        assert count == 1, (
+            f"{self}: {self.file} contains {self.old!r} {count} times, not once; "
+            f"update tests/conformance/breakages/rows.py, then run: make breakages ARGS={self}"
+        )
+        return text.replace(self.old, self.new)
+
+    def judge(self, result):
+        """Return what the result of the check, as a dictionary, says about this breakage."""
+        if result["held"]:
+            return MISSED
+        return NOTICED if result["ran"] and re.search(self.complaint, result["seen"]) else UNCLEAR
+
+    def copy_product(self, folder):
+        """Write a broken copy of the product to a folder."""
+        for name in FOLDERS:
+            shutil.copytree(ROOT / name, folder / name)
+        (folder / "sidecar" / self.file).write_text(self.changed_text())
