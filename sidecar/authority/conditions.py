@@ -42,7 +42,11 @@ def level(event: Tell) -> Literal["info", "warning", "error"]:
 
 def log_fields(event: Tell) -> dict[str, object]:
     """Return the fields of the log line, with `advice` if the detail does not say what to do."""
-    fields = {"fact": event.condition.value, "detail": event.detail, "over": event.over}
+    fields: dict[str, object] = {
+        "fact": event.condition.value,
+        "detail": event.detail,
+        "over": event.over,
+    }
     if not event.over and event.condition in _ADVICE:
         fields["advice"] = _ADVICE[event.condition]
     return fields

@@ -54,10 +54,11 @@ def choose_quorum(
         CliError: the numbers don't fit together.
     """
     majority = peers // 2 + 1
-    for default_read, default_write in (before, (majority, majority)):
-        r, w = read or default_read, write or default_write
-        if max(r, w) <= peers < r + w:
-            return Quorum(n=peers, r=r, w=w)
+    r, w = read or before[0], write or before[1]
+    if not max(r, w) <= peers < r + w:
+        r, w = read or majority, write or majority
+    if max(r, w) <= peers < r + w:
+        return Quorum(n=peers, r=r, w=w)
     problem = "a quorum cannot be larger than the number of peers"
     if max(r, w) <= peers:
         problem = "the quorums must add up to more than the peers, or a read can miss a write"
