@@ -4,6 +4,7 @@ The CEL library checks the text, `translation` converts it to code, and the chec
 makes is run on this code.
 """
 
+import sys
 from collections.abc import Mapping
 
 from sidecar.cli.cel import precompiled, tree
@@ -19,6 +20,8 @@ from sidecar.core.rules.expression.value_types import Type
 from sidecar.core.rules.policy_body import ExpressionBody
 from sidecar.installation import install_command
 
+# cel-expr-python 0.1.4 has no wheel for newer versions of Python.
+_TOO_NEW = " (if it is not found, use Python 3.14)" if sys.version_info >= (3, 15) else ""
 UNREADABLE = "this version of the CEL library is not supported; install cel-expr-python 0.1.3"
 
 
@@ -40,7 +43,7 @@ def compile_expression(text: str, names: Mapping[str, Type]) -> tuple[Expression
             return found
         raise terminal.CliError(
             f"`{' '.join(text.split())}`: compiling this expression needs the extra `policy` on "
-            f"this machine, but not on sidecars; run: {install_command('policy')}",
+            f"this machine, but not on sidecars{_TOO_NEW}; run: {install_command('policy')}",
             terminal.UNAVAILABLE,
         ) from None
     try:
