@@ -13,12 +13,24 @@ from tests.integration.harness import HOST, Hand, Sidecar
 from tests.valkey import ValkeyServer
 
 LIMIT_S = 20
+# Libraries complain about an open session only if the garbage collector happens to find it.
+COLLECTING_AT_EXIT = """
+import gc
+from sidecar.__main__ import main
+try:
+    main()
+except SystemExit as end:
+    status = end.code
+gc.unfreeze()
+gc.collect()
+raise SystemExit(status)
+"""
 
 
 def run(*arguments: str | Path) -> tuple[int, str]:
     """Run a role to its end; exit status and what it said on stderr."""
     done = subprocess.run(
-        [sys.executable, "-m", "sidecar", "run", *map(str, arguments)],
+        [sys.executable, "-c", COLLECTING_AT_EXIT, "run", *map(str, arguments)],
         capture_output=True, text=True, timeout=LIMIT_S, stdin=subprocess.DEVNULL, check=False,
     )  # fmt: skip
     assert '"event": "library"' not in done.stdout  # such as "Unclosed client session"
