@@ -55,6 +55,7 @@ Examples:
   # The first epoch:
   epochgate epoch issue --config authority.yaml --policy policy.yaml --routes routes.yaml \\
     --key keys/epoch-1.key --key keys/epoch-2.key --reason "the first" --out epoch.json
+
 \b
   # Change only the policy, and wait until the fleet has adopted the new epoch:
   epochgate epoch issue --config authority.yaml --policy policy.yaml --keep --watch \\

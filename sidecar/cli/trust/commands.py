@@ -48,6 +48,7 @@ GROUP_EXAMPLES = """\b
 Examples:
   # Create all keys and the first trust document:
   epochgate trust init --domain prod --out trust
+
 \b
   # Add new halt keys: draft, sign, publish:
   epochgate trust rotate --role halt --generate 2 --out-keys keys --config authority.yaml \\
