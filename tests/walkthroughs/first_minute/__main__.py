@@ -64,7 +64,8 @@ def build(work):
     run = Terminal(Path(sys.prefix), work).run
     run(f"git clone {quote(ROOT)} clone && cd clone && python -m hatchling build --target wheel")
     [wheel] = clone.glob("dist/*.whl")
-    return {"wheel": f"{wheel}[demo]", "git URL": f"epochgate[demo] @ git+{clone.as_uri()}"}
+    url = clone.as_uri().replace("://", "://localhost")  # pip 23 refuses a URL without a host
+    return {"wheel": f"{wheel}[demo]", "git URL": f"epochgate[demo] @ git+{url}"}
 
 
 def measure(terminal, name, port, use_client):
