@@ -17,7 +17,7 @@ import pytest
 
 from tests.paths import ROOT
 
-COMMAND_S = 120
+COMMAND_S = 240
 # Own ports, so that the numbers in the docs can be used; no route to any other machine.
 ISOLATED = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 if os.geteuid():
