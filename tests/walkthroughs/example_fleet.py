@@ -91,6 +91,8 @@ class ExampleFleet:
             "RECEIPT": lambda: self._headers["receipt"],
             "HALT_ID|EVIDENCE": self._halt,
             "KEYID": lambda: json.loads((self._folder / "keys/epoch-3.key").read_text())["keyid"],
+            "OLD": lambda: "trust.json",
+            "NEW": self._next_trust,
             "CODE": lambda: "EG102",
         }
         for names, value in values.items():
@@ -101,6 +103,10 @@ class ExampleFleet:
     def outside(command):
         """Let `up` create a context of its own, because this folder has that of the fleet."""
         return f"env EPOCHGATE_CONTEXT=../gate {command}" if "epochgate up" in command else command
+
+    def _next_trust(self):
+        self.terminal.run("epochgate trust renew --out next.json && epochgate trust sign next.json")
+        return "next.json"
 
     def _halt(self):
         return re.search(r"halt_id: (\w+)", self.terminal.run("epochgate halt --reason test"))[1]

@@ -105,11 +105,7 @@ def bench(
         routes = request.read_routes(table)
         compiled, start = request.read_policy(file_), request.read_request(described, routes)
         work = [(f"{compiled.name}/{start.method}{start.path}", compiled, routes, start)]
-    for name, _, _, start in work:
-        if start.refusal is not None:
-            code = start.refusal.code
-            problem = f"sidecars refuse this request before they evaluate the policy: {code}"
-            raise console.CliError(f"{name}: {problem}", console.BAD_DATA)
+    work = _measurable(work)
     if output == "json":
         console.print_json([_as_json(each) for each in _measure_all(work, count, time_ms)])
         return
@@ -118,6 +114,19 @@ def bench(
     for measurement in _measure_all(work, count, time_ms):
         console.print_text(measurement)
     console.print_text("PASS")
+
+
+def _measurable(work: Sequence[_Work]) -> list[_Work]:
+    """Leave out malformed requests, which test cases contain on purpose."""
+    kept = [one for one in work if one[-1].refusal is None]
+    for name, _, _, start in work:
+        if start.refusal is not None:
+            code = start.refusal.code
+            problem = f"sidecars refuse this request before they evaluate the policy: {code}"
+            if not kept:
+                raise console.CliError(f"{name}: {problem}", console.BAD_DATA)
+            console.print_text(f"note: {name} is not measured, because {problem}", err=True)
+    return kept
 
 
 def _measure_all(work: Sequence[_Work], count: int, time_ms: int) -> Iterator[Measurement]:
