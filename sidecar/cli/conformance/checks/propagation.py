@@ -55,8 +55,8 @@ async def superseded_epoch(deployment: Deployment) -> str:
         at_once = Activation(mode="immediate", supersedes=True)
         async with in_force(deployment, is_adopted=False, policy=withheld, activation=at_once):
             for gate in deployment.gates:
-                denial = await until_answered(gate.view, "EG206")
-    return f"both {denial} without waiting for the end of their leases"
+                await until_answered(gate.view, "EG206")
+    return "both denied EG206 without waiting for the end of their leases"
 
 
 @covers("2.1", "2.4", "7.1")
@@ -113,11 +113,11 @@ async def two_regions(deployment: Deployment) -> str:
         for peers, lost, kept in ((remote, there, here), (deployment.peers, here, there)):
             # Without readable peers the authority would stop too, and hide what the sidecar counts.
             with _refusing_writes(peers[1:]):
-                denial = await until_contained(lost, 8, "EG801")
+                await until_contained(lost, 8, "EG801")
                 await until_open(kept)
             await _until_leased(lost, peers)
         await _halt_everywhere(deployment, everywhere)
-    return f"without its quorum, a region is {denial}; the other one serves; a halt stops both"
+    return "a region without its quorum denies (EG801) while the other serves; a halt stops both"
 
 
 async def _halt_everywhere(deployment: Deployment, options: Sequence[str]) -> None:
