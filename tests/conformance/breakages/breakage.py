@@ -22,6 +22,7 @@ class Breakage:
         file: The file to change, relative to the package.
         old: Text that occurs exactly once in the file.
         new: Text that replaces it.
+        also: A second pair of texts, if the first change alone would only make the product crash.
     """
 
     check: str
@@ -30,6 +31,7 @@ class Breakage:
     file: str
     old: str
     new: str
+    also: tuple[str, str] | None = None
 
     def __str__(self):
         return f"{self.check}/{self.name}"
@@ -37,12 +39,13 @@ class Breakage:
     def changed_text(self):
         """Return the text of the broken file."""
         text = (ROOT / "sidecar" / self.file).read_text()
-        count = text.count(self.old)
-        assert count == 1, (
-            f"{self}: {self.file} contains {self.old!r} {count} times, not once; "
-            f"update tests/conformance/breakages/rows.py, then run: make breakages ARGS={self}"
-        )
-        return text.replace(self.old, self.new)
+        for old, new in filter(None, ((self.old, self.new), self.also)):
+            assert text.count(old) == 1, (
+                f"{self}: {self.file} contains {old!r} {text.count(old)} times, not once; "
+                f"update tests/conformance/breakages/rows.py, then run: make breakages ARGS={self}"
+            )
+            text = text.replace(old, new)
+        return text
 
     def judge(self, result):
         """Return what the result of the check, as a dictionary, says about this breakage."""

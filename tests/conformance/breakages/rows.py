@@ -77,7 +77,7 @@ SUBTLE = (
 
 BREAKAGES = (
     *SUBTLE,
-    Breakage("first_passage", "step-missing", "steps: ",
+    Breakage("first_passage", "step-missing", "steps on record: .* 7]",
              EVALUATOR, "lifecycle.passed(steps.TELEMETRY, now, {})", "pass"),
     Breakage("traced_request", "trace-lost", "trace is None",
              RECORDER, "trace_id=_checked_trace_id(trace_id)", "trace_id=None"),
@@ -105,7 +105,8 @@ BREAKAGES = (
     Breakage("altered_routes", "digest-unchecked", "a request got 403", *ANY_BLOB),
     Breakage("other_region", "scope-ignored", SERVES,
              "core/objects/epoch.py", "region not in predicate.scope.regions", "False"),
-    Breakage("broken_chain", "link-unchecked", SERVES, STORE, "link != marked.sha256", "False"),
+    Breakage("broken_chain", "link-unchecked", SERVES, STORE, "link != marked.sha256", "False",
+             also=("while predicate.prev_sha256 is not None and", "while False and")),
     Breakage("halted", "halt-ignored", SERVES,
              STATE, "(*halts, *latches, *passing)", "(*latches, *passing)"),
     Breakage("minority", "one-peer-is-enough", SERVES,
@@ -118,7 +119,7 @@ BREAKAGES = (
              STATE, "named.seq < self.epoch.seq", "False"),
     Breakage("confused_types", "type-unchecked", "not EG609",
              "core/objects/trust.py", "sealed.payload_type != payload_type", "False"),
-    Breakage("two_epochs", "votes-added-up", SERVES,
+    Breakage("two_epochs", "votes-added-up", "EG802, not EG805",
              "core/lease/quorum.py", "len(peers) >= need",
              "sum(map(len, by_epoch.values())) >= need"),
     Breakage("diverged_fleet", "one-more-tolerated", SERVES,
