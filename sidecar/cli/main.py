@@ -210,6 +210,8 @@ def _error_lines(error: BaseException) -> list[str]:
         case click.UsageError():
             command = error.ctx.command_path if error.ctx else "epochgate"
             message = error.format_message().rstrip(".")
+            if message == "Missing option '--key'":
+                message += "; give it, or run the command in the folder of `up` or `init`"
             return [f"{message}; see: {command} --help"]
         case click.ClickException():
             return [str(one) for one in getattr(error, "problems", ())] or [error.format_message()]

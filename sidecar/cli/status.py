@@ -14,6 +14,7 @@ from sidecar.cli.http_client import check_url, open_url
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError, print_json, table
+from sidecar.cli.output.next_command import CONTEXT_DOMAIN
 from sidecar.core import expiry
 
 DEFAULT_URL = "http://127.0.0.1:17011"
@@ -58,6 +59,7 @@ def status(url: str, output: str, config: Path | None, *, watch: bool, whole: bo
         return
     while True:
         value = fetch_state(url)
+        _check_domain(url, value.get("domain"))
         if output == "json":
             console.print_json_line(value) if watch else print_json(value)
         else:
@@ -66,6 +68,14 @@ def status(url: str, output: str, config: Path | None, *, watch: bool, whole: bo
             return
         console.print_text()
         time.sleep(1)
+
+
+def _check_domain(url: str, found: object) -> None:
+    """Refuse another gate that has taken the status port of the context's sidecar."""
+    wanted = click.get_current_context().meta.get(CONTEXT_DOMAIN, lambda: None)()
+    if wanted and found and found != wanted:
+        problem = f"a sidecar of the domain {found} answers there, not the one of {wanted}"
+        raise CliError(f"{url}: {problem}; end that gate, or change listen.status", UNAVAILABLE)
 
 
 def _print_state(value: Mapping[str, Any]) -> None:
@@ -134,7 +144,7 @@ def fetch_state(url: str) -> dict[str, Any]:
         raise CliError(f"{where}: sent no JSON; is it a status port?", BAD_DATA) from None
     except OSError as error:
         reason = getattr(error, "reason", error)
-        hint = "is the process running, and is --url its listen.status?"
+        hint = "start it with `epochgate up` or `epochgate run`, or give its listen.status as --url"
         raise CliError(f"{where}: {reason}; {hint}", UNAVAILABLE) from None
     except http.client.HTTPException as error:
         answer = str(error).strip()
@@ -152,9 +162,8 @@ def _sidecar_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
         yield "causes", " ".join(value["causes"])
     lease = value.get("lease") or {}
     yield "lease left", f"{lease['left_ms']} ms" if lease else None
-    yield "behind it", " ".join(lease["peers"]) if lease else None
-    if value.get("instance"):
-        yield "instance", value["instance"]
+    yield "lease from peers", " ".join(lease["peers"]) if lease else None
+    yield from ((name, value[name]) for name in ("domain", "instance") if value.get(name))
     yield from _epoch_rows(value.get("epoch") or {}, value.get("policy") or {})
     yield "trust", f"version {value['trust_version']}" if value.get("trust_version") else None
     for name in ("policy", "routes", "profile"):

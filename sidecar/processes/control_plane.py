@@ -109,6 +109,7 @@ class ControlPlane:
             audit = {name: value + figures.get(name, 0) for name, value in audit.items()}
         return {
             **describe(parts.gate.snapshot, clock.now()),
+            "domain": parts.trust.domain,
             "service": parts.config.service,
             "instance": parts.identity.instance,
             "peers": parts.observer.peers(),

@@ -116,7 +116,7 @@ def split_commands(text):
 
 def printed_commands(output):
     """Return the commands at the end of the output of `epochgate init`."""
-    return output.rpartition("explains:\n")[2]
+    return output.rpartition("how to stop:\n")[2]
 
 
 def free_port_range(count=25):

@@ -124,7 +124,9 @@ def test_commands_within_sentences_work_or_only_lack_their_arguments(own):
     for command in sorted(mentions):
         own.remove_new_files()
         status, output = attempt(own, command)
-        is_fragment = status in (2, 64) and not re.search("No such|Invalid value|unexpected", output)
+        is_fragment = status in (2, 64) and not re.search(
+            "No such|Invalid value|unexpected", output
+        )
         if status and not is_fragment:
             failed.append(f"status {status}: {command}\n{output[-1500:]}")
     assert len(mentions) > 40

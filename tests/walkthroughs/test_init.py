@@ -27,8 +27,19 @@ def test_without_any_option_and_its_readme_stops_everything(isolated, tmp_path):
     assert PERMIT in output
     assert " 0 warnings, 0 failed, 0 skipped" in isolated.run("epochgate check --strict --wait 20s")
     readme = (tmp_path / "My gate" / "README.md").read_text()
-    isolated.run(re.search(r"## Stop\s+```sh\n(.*)", readme)[1])
+    isolated.run(re.search(r"## Stop[^`]+```sh\n(.*)", readme)[1])
     isolated.until("jobs -rp | wc -l", r"\A1\n")  # the service
+
+
+def test_a_gate_of_up_that_still_runs_is_not_taken_for_the_deployment(isolated):
+    isolated.serve(8000)
+    isolated.run("epochgate init earlier")
+    isolated.start("epochgate up 8000", "The gate is open")
+    assert "this gate uses 127.0.0.1:17101" in isolated.run("epochgate init later")
+    for command in ("status", "check --only sidecars"):
+        status, output = isolated.attempt(f"epochgate {command} --context earlier")
+        assert status
+        assert "the domain local-" in output
 
 
 def run_printed(terminal, platform, start):

@@ -40,12 +40,14 @@ class Deployment:
         fleet: What its peers contain.
         local_state: What the status port of the sidecar on this machine reports, if it answers.
         now: The wall clock of this machine.
+        other_domain: The domain of another gate that answers on that status port instead.
     """
 
     files: Files
     fleet: Observation
     local_state: dict[str, Any] | None
     now: WallMs
+    other_domain: str | None = None
 
     @property
     def epoch(self) -> Epoch | None:
@@ -60,4 +62,6 @@ def look_at(files: Files) -> Deployment:
     if files.sidecar is not None:
         with contextlib.suppress(CliError):
             state = fetch_state(local_url(files.sidecar.status))
+    if state and state.get("domain") not in (None, fleet.trust.domain):
+        return Deployment(files, fleet, None, clock.now().wall, str(state["domain"]))
     return Deployment(files, fleet, state if "state" in (state or ()) else None, clock.now().wall)

@@ -63,7 +63,8 @@ def authorities(deployment: Deployment) -> Iterator[Finding]:
     elif count < needed:
         yield Finding(
             "failed", f"{text}, but sidecars need {needed}",
-            "Start one with `epochgate run authority`. If it runs, its log says why it is silent.",
+            "Start one with `epochgate run authority --config authority.yaml`. If you have, its "
+            "log says why it signs nothing.",
         )  # fmt: skip
     elif count == needed:
         yield Finding(
@@ -76,6 +77,11 @@ def authorities(deployment: Deployment) -> Iterator[Finding]:
 
 def sidecars(deployment: Deployment) -> Iterator[Finding]:
     """Each sidecar that reports forwards requests under the newest epoch."""
+    if deployment.other_domain:
+        yield Finding(
+            "failed", f"a gate of the domain {deployment.other_domain} has this sidecar's port",
+            "End that gate and start this sidecar, or change `listen` in its configuration.",
+        )  # fmt: skip
     reports = {name: sender.body for name, sender in deployment.fleet.sidecars.items()}
     closed = {
         name: (body.state, body.reasons[0] if body.reasons else "")
@@ -105,8 +111,8 @@ def sidecars(deployment: Deployment) -> Iterator[Finding]:
     elif not closed:
         yield Finding(
             "failed", "no sidecar reports to the peers",
-            "Start one with `epochgate run sidecar`. If it runs, `epochgate status` shows whether "
-            "it reaches the peers.",
+            "Start one with `epochgate run sidecar --config sidecar.yaml`. If you have, its log "
+            "says why it has ended or cannot reach the peers.",
         )  # fmt: skip
 
 

@@ -15,7 +15,7 @@ from click.core import ParameterSource
 from sidecar.cli.context import folder
 from sidecar.cli.context.folder import SigningRole
 from sidecar.cli.output import console
-from sidecar.cli.output.next_command import CONTEXT_KEYS, CONTEXT_OPTION
+from sidecar.cli.output.next_command import CONTEXT_DOMAIN, CONTEXT_KEYS, CONTEXT_OPTION
 
 if TYPE_CHECKING:
     from sidecar.cli.context.values import Values
@@ -168,5 +168,6 @@ def _read_values(root: click.Context, needed: Sequence[Default]) -> dict[str, ob
 
     values = Values(folder.read(found))
     console.print_text(f"context: {found}", err=True)
+    root.meta[CONTEXT_DOMAIN] = lambda: values.domain
     root.meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
     return {default.option: value for default in needed if (value := default.value(values))}

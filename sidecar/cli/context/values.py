@@ -42,6 +42,11 @@ class Values:
         return self._authority.trust_file
 
     @property
+    def domain(self) -> str | None:
+        """The name of the fleet."""
+        return None if self._unverified_trust is None else self._unverified_trust.domain
+
+    @property
     def public_url(self) -> str | None:
         """The URL of the authority's governance log."""
         return None if self._authority.public is None else local_url(self._authority.public)
@@ -83,12 +88,17 @@ class Values:
 
     def _key_ids(self, role: SigningRole) -> tuple[set[str], set[str]]:
         """Return the keys that have the role, and all keys that the trust document names."""
-        try:
-            body = trust.parse_unverified(saved_text.compact_json(self.trust_file.read_bytes()))
-        except (OSError, ProtocolError):
-            return set(), set()  # the command verifies the document, and says what is wrong
+        if (body := self._unverified_trust) is None:
+            return set(), set()
         revoked = {entry.keyid for entry in body.revoked}
         return set(getattr(body.roles, role).keyids) - revoked, {*body.keys, *revoked}
+
+    @cached_property
+    def _unverified_trust(self) -> trust.TrustBody | None:
+        try:
+            return trust.parse_unverified(saved_text.compact_json(self.trust_file.read_bytes()))
+        except (OSError, ProtocolError):
+            return None  # the command verifies the document, and says what is wrong
 
     @cached_property
     def _key_files(self) -> dict[str, Path]:

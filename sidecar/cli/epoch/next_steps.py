@@ -29,7 +29,7 @@ def find_undo(before: NewestEpoch, changes: Sequence[Change]) -> tuple[str, str]
     if before.epoch is None or not changes:
         keys = ("halt", before.trust.role_keys(Role.HALT).threshold)
         return (
-            "This epoch changed no earlier settings. To stop all traffic:",
+            "There is nothing to roll back. If this epoch was a mistake, you can halt it:",
             format_command("halt", "--reason", "epoch withdrawn", keys=keys),
         )
     words: list[object] = ["epoch", "rollback", "--to", before.epoch.seq]

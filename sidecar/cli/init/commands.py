@@ -12,8 +12,9 @@ from typing import TypeVar
 import click
 
 from sidecar.cli.init import compose, folder, kubernetes, local, systemd
-from sidecar.cli.init.plan import PEER_PORTS, Plan, Platform
+from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import IMAGE
+from sidecar.cli.local_fleet import processes
 from sidecar.cli.options.common_options import FOLDER
 from sidecar.cli.output import console, questions
 from sidecar.cli.output.console import USAGE, CliError
@@ -60,7 +61,7 @@ Examples:
               default="local", show_default=True,
               help="How the processes run. With `local`, you start them in a shell.")  # fmt: skip
 @click.option("--listen", type=option_values.address, metavar="[HOST:]PORT",
-              default=str(specs.INBOUND), show_default=True,
+              show_default=f"{specs.INBOUND} if its ports are free",
               help="Address on which the sidecar accepts requests. Status ports and new peers use "
                    "ports from PORT+10 to PORT+22.")  # fmt: skip
 @click.option("--region", type=option_values.name, default="default", show_default=True,
@@ -70,8 +71,8 @@ Examples:
 @click.option("-y", "--yes", is_flag=True, help="Use the defaults instead of asking on a terminal.")
 def init(  # noqa: PLR0913, one argument for each option
     *, target: Path, domain: str | None, peers: tuple[str, ...], services: tuple[str, ...],
-    policy: str | None, port: int | None, platform: str, listen: Address, region: str, image: str,
-    yes: bool,
+    policy: str | None, port: int | None, platform: str, listen: Address | None, region: str,
+    image: str, yes: bool,
 ) -> None:  # fmt: skip
     """Create the keys and all files of a deployment in FOLDER, and print the next commands.
 
@@ -88,14 +89,23 @@ def init(  # noqa: PLR0913, one argument for each option
     _check_empty(target)
     suggested = option_values.nearest_name(target.resolve().name)
     domain = domain or ask("Domain (the name of the fleet)", suggested, option_values.name)
-    urls = _peers(" ".join(peers)) or ask("URLs of your Redis peers (none: three new)", "", _peers)
-    names = _services(",".join(services)) if services else ask("Services", "model", _services)
+    urls = _peers(" ".join(peers)) or ask(
+        "URLs of your Redis servers (Enter for three new ones)", "", _peers
+    )
+    names = (
+        _services(",".join(services))
+        if services
+        else ask("Names of your services", "model", _services)
+    )
     policy = policy or ask(f"Policy ({', '.join(READY_MADE)})", "openai", option_values.policy_name)
     usual_port = str(READY_MADE[policy].port)
     port = port or ask("Port of the service", usual_port, option_values.address).port
     upstream = Address(specs.HOST, port)
-    plan = Plan(target, domain, region, names, upstream, policy, urls, listen, image)
+    plan = Plan(
+        target, domain, region, names, upstream, policy, urls, listen or specs.INBOUND, image
+    )
     _check_plan(plan, platform)
+    plan = _avoid_taken_ports(plan, may_move=listen is None)
     chosen = PLATFORMS[platform](plan)
     _write_completely(plan, chosen)
     _print_result(plan, chosen)
@@ -125,10 +135,7 @@ def _check_empty(target: Path) -> None:
 
 
 def _check_plan(plan: Plan, platform: str) -> None:
-    used = [
-        plan.listen.port,
-        *range(plan.port(specs.SIDECAR_STATUS), plan.port(PEER_PORTS[-1]) + 1),
-    ]
+    used = plan.ports
     if plan.upstream.port in used or used[-1] > _PORT_MAX:
         raise CliError(
             f"--listen: the gate needs port {used[0]} and ports {used[1]} to {used[-1]}, which "
@@ -143,6 +150,24 @@ def _check_plan(plan: Plan, platform: str) -> None:
         console.print_text(
             "warning: with fewer than three peers, the failure of one stops all traffic", err=True
         )
+
+
+def _avoid_taken_ports(plan: Plan, *, may_move: bool) -> Plan:
+    """Keep a gate that still runs, such as that of `epochgate up`, from answering for this one."""
+
+    def taken(one: Plan) -> list[int]:
+        return [port for port in one.ports if processes.bind_error(Address(specs.HOST, port))]
+
+    if not (ports := taken(plan)):
+        return plan
+    problem = f"port {ports[0]} is not free on this machine"
+    for offset in range(100, 1000, 100) if may_move else ():
+        moved = replace(plan, listen=Address(specs.HOST, plan.listen.port + offset))
+        if not taken(moved) and plan.upstream.port not in moved.ports:
+            console.print_text(f"note: {problem}, so this gate uses {moved.listen}", err=True)
+            return moved
+    console.print_text(f"warning: {problem}; free it before you start the deployment", err=True)
+    return plan
 
 
 def _write_completely(plan: Plan, platform: Platform) -> None:
@@ -162,7 +187,7 @@ def _print_result(plan: Plan, platform: Platform) -> None:
         "", "Before production:", "",
         *(f"  - {step}" for step in folder.remaining_steps(plan, platform)),
         "", *folder.requirements(plan, platform),
-        "Then run these commands, which README.md in the folder explains:", "",
+        "Then run these commands. README.md in the folder explains them, and how to stop:", "",
         # Without the comments, which zsh would run as commands when they are pasted.
         *(f"  {line}" for line in commands if not line.startswith("#")),
     )  # fmt: skip

@@ -92,7 +92,7 @@ def next_commands(plan: Plan, platform: Platform) -> list[str]:
 def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
     """Return what is left to do before production, one sentence in each line."""
     steps = [
-        "After the first epoch, give each folder in keys/offline to its holder, and delete it.",
+        "After the first epoch, hand over each folder in keys/offline and delete your copy.",
         "Set up alerts, because the epoch and the trust document expire in 365 days.",
     ]
     if plan.peers:
@@ -104,6 +104,8 @@ def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
             f"Run the sidecar with {role.file} on the machine of {role.spec['service']}."
             for role in plan.sidecars[1:]
         ]
+    else:
+        steps.append("Add an audit sink to sidecar.yaml: pods delete records after `retention`.")
     return steps
 
 
@@ -115,7 +117,7 @@ def _readme(plan: Plan, platform: Platform) -> str:
         "## Start", "", *requirements(plan, platform),
         "Then run these commands in this folder:", "",
         "```sh", *next_commands(plan, platform), "```", "",
-        "## Stop", "", "```sh", platform.stop, "```", "",
+        "## Stop", "", "In the same terminal:", "", "```sh", platform.stop, "```", "",
         "## Before production", "", *(f"- {step}" for step in remaining_steps(plan, platform)),
     ]  # fmt: skip
     return "\n".join(lines) + "\n"

@@ -67,6 +67,12 @@ class Plan:
         return usual + self.listen.port - INBOUND.port
 
     @property
+    def ports(self) -> list[int]:
+        """The port for clients, and the range that contains all other ports."""
+        others = range(specs.SIDECAR_STATUS, PEER_PORTS[-1] + 1)
+        return [self.listen.port, *map(self.port, others)]
+
+    @property
     def new_peer_ports(self) -> tuple[int, ...]:
         """The loopback ports of the peers that the deployment brings."""
         return () if self.peers else tuple(map(self.port, PEER_PORTS))

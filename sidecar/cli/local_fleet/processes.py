@@ -1,5 +1,6 @@
 """Processes of a local fleet: started with their output in a file, and always ended by ID."""
 
+import errno
 import json
 import os
 import shutil
@@ -16,6 +17,7 @@ from typing import BinaryIO
 
 from sidecar import clock, installation
 from sidecar.cli.output.console import UNAVAILABLE, CliError
+from sidecar.config.traffic import Address
 from sidecar.core.instant import boot_after, ms_until
 
 HOST = "127.0.0.1"
@@ -154,6 +156,16 @@ def free_ports(count: int) -> list[int]:
     finally:
         for probe in probes:
             probe.close()
+
+
+def bind_error(address: Address) -> str | None:
+    """Return why no server could listen on an address now, or None."""
+    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+    try:
+        socket.create_server((address.host, address.port), family=family).close()
+    except OSError as error:
+        return "the port is in use" if error.errno == errno.EADDRINUSE else str(error)
+    return None
 
 
 def listens(port: int, host: str = HOST) -> bool:

@@ -84,7 +84,9 @@ class PeerOptions:
             return PeerTarget(load_trust(self.trust_file or config.trust_file), config.peers)
         if not self.peers:
             raise CliError(
-                "no Redis peers specified; use --config authority.yaml or --peer URL", console.USAGE
+                "no Redis peers specified; use --config authority.yaml or --peer URL, or run the "
+                "command in the folder of `epochgate up` or `epochgate init`",
+                console.USAGE,
             )
         if self.trust_file is None:
             raise CliError("no trust document specified; use --trust trust.json", console.USAGE)

@@ -10,6 +10,8 @@ from click.core import ParameterSource
 CONTEXT_KEYS = "epochgate.context_keys"
 # Key in `click.Context.meta`: the value of --context.
 CONTEXT_OPTION = "epochgate.context_option"
+# Key in `click.Context.meta`: a function that returns the domain of the context, or None.
+CONTEXT_DOMAIN = "epochgate.context_domain"
 
 FLEET_OPTIONS = ("--config", "--trust", "--peer")
 

@@ -5,11 +5,9 @@ user has added stay in force.
 """
 
 import contextlib
-import errno
 import fcntl
 import os
 import shutil
-import socket
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -93,7 +91,11 @@ def configure(folder: Path, trust: Trust, peers: Sequence[str], listen: Address 
     ports = processes.free_ports(len(_USUAL_PORTS) + count)
     preferred = earlier_ports or (_USUAL_PORTS if inbound.port == INBOUND.port else ())
     for index, port in enumerate(preferred[: len(ports)]):
-        if port and port not in (inbound.port, *ports) and not _bind_error(Address(HOST, port)):
+        if (
+            port
+            and port not in (inbound.port, *ports)
+            and not processes.bind_error(Address(HOST, port))
+        ):
             ports[index] = port
     sidecar_status, authority_status, public, *peer_ports = ports
     urls = peers or [f"redis://{HOST}:{port}" for port in peer_ports]
@@ -128,19 +130,10 @@ def _choose_inbound(fixed: Address | None) -> Address:
     usual = [Address(HOST, port) for port in range(INBOUND.port, specs.SIDECAR_STATUS)]
     candidates = usual if fixed is None else [fixed]
     for candidate in candidates:
-        if not _bind_error(candidate):
+        if not processes.bind_error(candidate):
             return candidate
-    problem = f"cannot listen on {candidates[0]}: {_bind_error(candidates[0])}"
+    problem = f"cannot listen on {candidates[0]}: {processes.bind_error(candidates[0])}"
     raise CliError(f"up: {problem}; choose another port with --listen PORT", UNAVAILABLE)
-
-
-def _bind_error(address: Address) -> str | None:
-    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-    try:
-        socket.create_server((address.host, address.port), family=family).close()
-    except OSError as error:
-        return "the port is in use" if error.errno == errno.EADDRINUSE else str(error)
-    return None
 
 
 def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:

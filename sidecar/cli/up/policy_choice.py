@@ -30,11 +30,11 @@ def choose(folder: Path, record: Record, wanted: str | None, found: str | None) 
     """
     if wanted is not None:
         return _resolve(wanted)
-    if record.is_recognised and found not in (None, record.policy):
-        if not _edited_files(folder, record):
+    if record.policy in READY_MADE and found not in (None, record.policy):
+        if record.is_recognised and not _edited_files(folder, record):
             return found or record.policy
         console.print_text(
-            f"note: your edited policy stays, although the service has changed; to replace it, add "
+            f"note: your policy stays; to replace it by the one that fits this service, add "
             f"--policy {found}", err=True,
         )  # fmt: skip
     if chosen := record.policy or found:

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from sidecar.cli.check.finding import list_names
 from sidecar.cli.output import console
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.trust_document import format_time
@@ -45,10 +46,14 @@ def print_summary(
     _print_row("Service", service)
     _print_row("Policy", f"{body.name}, from {policy_file or 'the epoch that you issued'}")
     _print_row("Permitted", *_describe_rules(permits))
+    if denying := [rule.name for rule in body.rules if rule.action == "deny"]:
+        _print_row(
+            "Denied", f"all other requests, and what these rules match: {list_names(denying)}"
+        )
     if exempt:
         _print_row("Exempt", f"GET {exempt} (also while the gate is closed)")
     if observes:
-        _print_row("Observed", "all other requests, which are recorded and forwarded")
+        _print_row("Observed", "requests that the policy denies are only recorded, and forwarded")
     _print_row("Epoch", f"{current.epoch.seq}, {origin}, valid until {ends}")
     _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
     console.print_text(

@@ -18,6 +18,7 @@ from sidecar.core.objects.trust import Role
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
     return lambda line, **more: CliRunner().invoke(epochgate, line, **more)
 
 
