@@ -80,7 +80,7 @@ def aggregate(own: Series, others: Sequence[Figures]) -> Series:
         for figures in others
     ]
     if isinstance(own, Counter):
-        counter = Counter(own.name, own.about, *own.labels)
+        counter = Counter(own.name, own.about, *own.labels, per_unit=own.per_unit)
         counter.values = {key: int(value) for key, value in _sum(own.values, values).items()}
         return counter
     gauge = Gauge(own.name, own.about, *own.labels)

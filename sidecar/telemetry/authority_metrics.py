@@ -11,7 +11,7 @@ from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
 
-from sidecar.telemetry import expiry_metrics, logs
+from sidecar.telemetry import expiry_metrics, logs, process_metrics
 from sidecar.telemetry.logs import Log
 from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
 
@@ -79,6 +79,7 @@ class AuthorityMetrics(Collector):
         yield from self._fleet_series()
         yield from self._fault_series()
         yield from expiry_metrics.series(self._expiries())
+        yield from process_metrics.series()
 
     def _beat_series(self) -> Iterator[Counter | Gauge]:
         now = self._figures

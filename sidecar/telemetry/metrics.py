@@ -24,7 +24,7 @@ from sidecar.core.decision.validations import validate
 from sidecar.core.follower import runtime_integrity
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import Reason
-from sidecar.telemetry import aggregation, expiry_metrics
+from sidecar.telemetry import aggregation, expiry_metrics, process_metrics
 from sidecar.telemetry.audit_figures import AuditFigures, SinkFigures
 from sidecar.telemetry.series import INVALID_REQUESTS, NS_PER_S, Counter, Gauge, Histogram
 
@@ -344,6 +344,7 @@ class Metrics(Collector):
             if isinstance(series, Counter | Gauge | Histogram):
                 yield series
         yield from expiry_metrics.series(self.expiries())
+        yield from process_metrics.series()
 
     def render(self, accept: str) -> tuple[bytes, str]:
         """Return the metrics in the format that an Accept header selects, and the content type."""

@@ -23,12 +23,13 @@ class Counter:
 
     Attributes:
         source: Returns the current count at each scrape, if another module counts.
+        per_unit: How many counts make one unit of the metric, such as microseconds in a second.
     """
 
-    __slots__ = ("about", "labels", "name", "source", "values")
+    __slots__ = ("about", "labels", "name", "per_unit", "source", "values")
 
-    def __init__(self, name: str, about: str, *labels: str) -> None:
-        self.name, self.about, self.labels = name, about, labels
+    def __init__(self, name: str, about: str, *labels: str, per_unit: int = 1) -> None:
+        self.name, self.about, self.labels, self.per_unit = name, about, labels, per_unit
         self.values: dict[tuple[str, ...], int] = {} if labels else {(): 0}
         self.source: Callable[[], int] | None = None
 
@@ -48,7 +49,7 @@ class Counter:
             self.name.removesuffix("_total"), self.about, None, self.labels
         )
         for values, count in self.values.items():
-            family.add_metric(values, count)
+            family.add_metric(values, count / self.per_unit)
         return family
 
 
