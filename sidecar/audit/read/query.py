@@ -1,4 +1,4 @@
-"""Searches and counts the records of a journal in one pass with constant memory.
+"""Searches and counts the records of a journal in one pass, without keeping them in memory.
 
 * Nothing is verified.
 * A line is parsed only if it contains the text of all requested fields, which most lines do not.
@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar.audit.format import segments
+from sidecar.audit.read.request_rate import RequestRate
 from sidecar.core import canonical
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record
@@ -96,6 +97,7 @@ class Stats:
         unreadable: Number of lines that are no valid records.
         first, last: Earliest and latest time, ms since 1970; 0 without records.
         buckets: Number of permitted requests by duration.
+        rate: Number of permitted requests by minute.
     """
 
     records: Counter[str] = field(default_factory=Counter)
@@ -105,10 +107,12 @@ class Stats:
     first: int = 0
     last: int = 0
     buckets: Counter[int] = field(default_factory=Counter)
+    rate: RequestRate = field(default_factory=RequestRate)
 
     def add(self, record: Record) -> None:
         """Count a record."""
         self.records[record.type] += 1
+        self.rate.add(record)
         self.first = min(self.first or record.ts, record.ts)
         self.last = max(self.last, record.ts)
         if isinstance(record, DecisionRecord):

@@ -267,6 +267,11 @@ def _print_stats(totals: Stats) -> None:
         console.print_text(f"ended: {outcomes}")
     if totals.buckets:
         console.print_text(f"permitted requests took: {_describe_durations(totals)}")
+    if (minute := totals.rate.busiest) is not None:
+        console.print_text(
+            f"busiest minute: {minute.per_s:,.2f} permitted requests/s at "
+            f"{format_time(minute.start_ms)}, without those of benchmarks"
+        )
     others = {kind: n for kind, n in totals.records.items() if kind not in ("decision", "outcome")}
     if others:
         console.print_text(
@@ -282,6 +287,7 @@ def _describe_durations(totals: Stats) -> str:
 
 
 def _stats_json(totals: Stats) -> Mapping[str, object]:
+    minute = totals.rate.busiest
     return {
         "records": dict(totals.records),
         "first_ms": totals.first, "last_ms": totals.last, "unreadable": totals.unreadable,
@@ -293,6 +299,9 @@ def _stats_json(totals: Stats) -> Mapping[str, object]:
         "permitted_us": {
             name: totals.percentile_us(share)
             for name, share in (("p50", 0.5), ("p90", 0.9), ("p99", 0.99))
+        },
+        "busiest_minute": None if minute is None else {
+            "start_ms": minute.start_ms, "requests": minute.requests, "per_s": minute.per_s,
         },
         "verified": False,
     }  # fmt: skip
