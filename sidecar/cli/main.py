@@ -30,6 +30,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "up": ("sidecar.cli.up.commands:up", "Put a gate in front of a service on this machine."),
     "init": ("sidecar.cli.init.commands:init", "Create the keys and files of a deployment."),
     "check": ("sidecar.cli.check.commands:check", "Check whether a deployment works."),
+    "bench": ("sidecar.cli.bench.commands:bench", "Measure what the gate adds on your server."),
     "demo": (
         "sidecar.cli.demo.commands:demo",
         "Run a fleet on this machine and check nine claims.",

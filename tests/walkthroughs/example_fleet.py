@@ -37,7 +37,7 @@ class ExampleFleet:
         run(f"{STAND_INS}\nset -o pipefail; mount -t tmpfs none /var/lib && cd fleet")
         for port in PEER_PORTS:
             run(f"{valkey_server()} --bind 127.0.0.1 --port {port} --save '' &")
-        self.terminal.serve(8000)
+        self.terminal.serve_chat(8000)
         run("epochgate trust init --domain prod --out . --witness-keys 1")
         for role in ("authority", "sidecar"):
             self._pids[role] = int(run(f"epochgate run {role} --config {role}.yaml >&- & echo $!"))
@@ -102,6 +102,7 @@ class ExampleFleet:
     @staticmethod
     def outside(command):
         """Let `up` create a context of its own, because this folder has that of the fleet."""
+        command = command.removeprefix("kubectl exec POD -c epochgate -- ")
         return f"env EPOCHGATE_CONTEXT=../gate {command}" if "epochgate up" in command else command
 
     def _next_trust(self):

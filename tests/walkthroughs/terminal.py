@@ -96,6 +96,11 @@ class Terminal:
             (root / name).write_text(text)
         return self.start(f"python -u -m http.server {port} -b 127.0.0.1 -d {root}", "Serving")[0]
 
+    def serve_chat(self, port):
+        """Start a service that streams chat completions."""
+        options = f"--port {port} --seen {self.scratch}/seen"
+        self.start(f"python -m sidecar.cli.local_fleet.upstream {options}", str(port))
+
     def close(self):
         os.killpg(self._bash.pid, signal.SIGKILL)
         self._bash.communicate()

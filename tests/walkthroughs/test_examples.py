@@ -27,6 +27,7 @@ RUN_ELSEWHERE = {
 # Commands that keep running -> what they print when they work.
 KEEP_RUNNING = {
     r"epochgate up\b": "The gate is open",
+    r"(kubectl .*)?epochgate bench": "warming up",  # test_bench.py lets a shorter run finish
     r"epochgate run ": "status_listening",
     r"epochgate demo --(keep|stay)": "Ctrl-C",
     r"epochgate status .*--watch": "VALUE",
@@ -136,11 +137,13 @@ def test_commands_within_sentences_work_or_only_lack_their_arguments(own):
 @pytest.mark.parametrize("page", FIRST_STEPS)
 def test_the_first_steps_work_in_an_empty_folder(page, isolated):
     """tests/walkthroughs also installs the package, so that step is left out here."""
-    isolated.serve(8000)
+    isolated.serve_chat(8000)
     statuses = []
     for command in page_commands(ROOT / page):
         if command.startswith("epochgate up"):
             isolated.start(command, "The gate is open")
+        elif command.startswith("epochgate bench"):
+            isolated.start(command, "warming up")
         elif not command.startswith(("python3 -m venv", "pip install")):
             statuses += re.findall(r"^HTTP/1.1 (\d+)", isolated.run(command), re.MULTILINE)
     assert statuses == ["200", "503"]

@@ -63,6 +63,8 @@ _GOVERNANCE = (
 
 DEFAULTS: Mapping[str, Sequence[Default]] = {
     "check": (*_PEERS, replace(_SIDECAR, option="--sidecar", unless=("--config", "--peer"))),
+    # The configuration is needed unless both addresses are given.
+    "bench": (replace(_SIDECAR, unless=("--gated",)), replace(_SIDECAR, unless=("--direct",))),
     "status": (
         Default("--url", lambda values: values.status_url, unless=("--fleet",)),
         replace(_AUTHORITY, only_with=("--fleet",)),

@@ -77,9 +77,10 @@ def note(request: web.Request) -> None:
 
 
 def main() -> None:
-    """Listen on a free loopback port until the process is ended."""
+    """Listen on a loopback port until the process is ended."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seen", type=Path, required=True)
+    parser.add_argument("--port", type=int, default=0)
     options = parser.parse_args()
     app = web.Application()
     app[SEEN] = os.open(options.seen, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -87,14 +88,14 @@ def main() -> None:
     app.router.add_post("/v1/completions", completions)
     app.router.add_get("/v1/models", models)
     app.router.add_get("/health", health)
-    asyncio.run(serve(app))
+    asyncio.run(serve(app, options.port))
 
 
-async def serve(app: web.Application) -> None:
+async def serve(app: web.Application, port: int) -> None:
     """Bind a port, print it, and serve."""
     runner = web.AppRunner(app, access_log=None, handler_cancellation=True)
     await runner.setup()
-    site = web.TCPSite(runner, "127.0.0.1", 0)
+    site = web.TCPSite(runner, "127.0.0.1", port)
     await site.start()
     port = runner.addresses[0][1]
     sys.stdout.write(f"{port}\n")

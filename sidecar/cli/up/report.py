@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from sidecar.cli.bench.workload import CHAT_PATH
 from sidecar.cli.check.finding import list_names
 from sidecar.cli.output import console
 from sidecar.cli.output.next_command import format_command
@@ -61,6 +62,7 @@ def print_summary(
         f"  {_example(body.name, permits).request(url)}",
         f"  {format_command('halt', '--reason', 'test', repeat=())}",
         f"  {format_command('clear', repeat=())}",
+        f"  {format_command('bench', *_bench_options(body.name, permits), repeat=())}",
         "", "Ctrl-C ends the gate, but not your service.",
     )  # fmt: skip
 
@@ -112,6 +114,14 @@ def _example(name: str, permits: list[RuleBody]) -> ReadyMade:
         if "POST" in methods:
             return ReadyMade("", path.replace("*", "x"), curl_options=("-d", "{}"))
     return READY_MADE[ANY_SERVICE]
+
+
+def _bench_options(name: str, permits: list[RuleBody]) -> tuple[str, ...]:
+    if any(CHAT_PATH in rule.paths for rule in permits):
+        return ()
+    example = _example(name, permits)
+    # Only the user knows a body that can be sent many times.
+    return ("--help",) if example.curl_options else ("--path", example.path)
 
 
 def _print_row(label: str, *texts: str) -> None:

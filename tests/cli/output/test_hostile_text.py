@@ -30,6 +30,8 @@ PEERS = ["--config", "authority.yaml"]
 ROWS = {
     "up": [[TEXT], ["SERVER", "--policy", TEXT], ["--listen", TEXT]],
     "init": [["new.", "--domain", TEXT], ["deployment.", "--yes"], ["new.", "--service", TEXT]],
+    "bench": [["--direct", "SERVER", "--gated", "SERVER", "--model", TEXT],
+              ["--config", "wrong-sidecar.yaml"]],
     "examples": [[TEXT]],
     "completion": [[TEXT]],
     "demo": [["--sidecars", TEXT]],

@@ -1,0 +1,1 @@
+"""`epochgate bench`: what the gate adds to the requests of a service."""
