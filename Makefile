@@ -25,7 +25,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
 # Whole fleets under faults, for minutes: `make campaigns`, not `make test`.
-CAMPAIGNS := tests/chaos tests/evidence tests/late tests/peers tests/upgrade
+CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs
@@ -39,7 +39,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute breakages lock venv clean
+  first-minute breakages latency lock venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -131,6 +131,9 @@ docs: $(READY) ## make the reference pages in docs/ from the code
 
 policies: $(READY) ## compile the expressions of policies/ into the package, after you changed one
 	@$(PY) -m tests.policies.precompile
+
+latency: $(READY) ## compare the latency of the gate with that of the merge base (ARGS="--base COMMIT")
+	@$(PY) -m benchmarks.latency $(ARGS)
 
 bench: $(COMPILED)/.built ## run one benchmark: NAME=decide
 	@$(PY) -m benchmarks $(NAME)

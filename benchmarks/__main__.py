@@ -3,6 +3,7 @@
 Progress goes to standard error, the result to standard output and to a file in `results/`.
 """
 
+import json
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -10,7 +11,7 @@ from typing import Any
 
 import click
 
-from benchmarks import bulk, events, figures, fresh, hostile, idle, proxy, rounds
+from benchmarks import bulk, events, figures, fresh, hostile, idle, own_server, proxy, rounds
 from benchmarks.progress import Progress
 from benchmarks.report import write as write_report
 from benchmarks.rounds import Bench
@@ -187,11 +188,23 @@ for _bench in BENCHES:
 
 
 @main.command()
-def report() -> None:
-    """Update the tables and plots of docs/benchmarks.md from the newest results."""
+@click.argument("file", required=False, type=click.Path(path_type=Path, exists=True))
+def report(file: Path | None) -> None:
+    """Update the tables and plots of docs/benchmarks.md from the newest results.
+
+    With FILE, draw this output of `epochgate bench -o json` into an SVG file beside it instead.
+    """
     from benchmarks import drawing  # noqa: PLC0415 (imports matplotlib)
 
-    write_report(drawing.write)
+    if file is None:
+        write_report(drawing.write)
+        return
+    try:
+        plot = own_server.plot([json.loads(file.read_bytes())])
+    except (ValueError, LookupError, TypeError):
+        raise click.ClickException(f"{file} is no output of `epochgate bench -o json`") from None
+    drawing.write({f"{file.stem}.svg": plot}, file.parent)
+    click.echo(f"written: {file.with_suffix('.svg')}")
 
 
 def _show(document: dict[str, Any], form: str) -> None:

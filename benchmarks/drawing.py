@@ -12,7 +12,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.ticker import LogLocator, NullLocator
 
-from benchmarks.plots import Bars, Lines, Plot
+from benchmarks.plots import Bars, Dots, Lines, Plot
 
 OURS = "epochgate"
 WIDTH_IN, BARS_IN, LINES_IN, FRAME_IN = 10, 2.6, 3.6, 1.0
@@ -62,6 +62,8 @@ def draw(plot: Plot) -> Figure:
         axes.set_title(panel.title)
         if isinstance(panel, Bars):
             _draw_bars(axes, panel)
+        elif isinstance(panel, Dots):
+            _draw_dots(axes, panel)
         else:
             _draw_lines(axes, panel)
             named |= dict(zip(*reversed(axes.get_legend_handles_labels()), strict=True))
@@ -90,6 +92,24 @@ def _draw_bars(axes: Axes, panel: Bars) -> None:
     axes.grid(visible=False, axis="y")
     axes.set_xlabel(panel.unit)
     axes.xaxis.set_major_formatter("{x:,g}")
+
+
+def _draw_dots(axes: Axes, panel: Dots) -> None:
+    for row, (differences, value, low, high) in enumerate(panel.rows.values()):
+        axes.plot(differences, [row - 0.15] * len(differences), "o", color="#555555", alpha=0.4)
+        axes.errorbar(
+            value, row + 0.15, xerr=[[value - low], [high - value]], marker="D", capsize=3,
+            color=STYLES[OURS]["color"],
+        )  # fmt: skip
+    axes.axvline(0, color="black", linewidth=1)
+    axes.set_yticks(range(len(panel.rows)), panel.rows)
+    axes.invert_yaxis()
+    axes.grid(visible=False, axis="y")
+    # One stalled turn must not squeeze all other dots into a point.
+    axes.set_xscale("symlog", linthresh=1)
+    axes.autoscale(axis="x")
+    axes.xaxis.set_major_formatter("{x:,g}")
+    axes.set_xlabel("added ms (logarithmic beyond 1)")
 
 
 def _draw_lines(axes: Axes, panel: Lines) -> None:

@@ -45,7 +45,20 @@ class Lines:
     ticks: Sequence[str] = ()
 
 
-Panel = Bars | Lines
+@dataclass(frozen=True, slots=True)
+class Dots:
+    """A panel with a row of differences for each figure.
+
+    Attributes:
+        title: Describes the server and the load.
+        rows: Figure -> the difference in each pair, the estimate, and both ends of its interval.
+    """
+
+    title: str
+    rows: Mapping[str, tuple[Sequence[float], float, float, float]]
+
+
+Panel = Bars | Lines | Dots
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from benchmarks import figures, plots, tables
+from benchmarks import figures, own_server, plots, tables
 
 PAGE = Path(__file__).parents[1] / "docs" / "benchmarks.md"
 FOLDER = Path(__file__).parent / "plots"
@@ -38,6 +38,11 @@ def write(
         result = found.get(name)
         section = NOT_MEASURED if result is None else f"{tables.source(result)}\n\n{table(result)}"
         text = _replace(text, name, section)
+    if servers := own_server.read(results):
+        draw({f"{own_server.NAME}.svg": own_server.plot(servers)}, folder)
+        image = f"![The added time in each pair of turns]({place}/{own_server.NAME}.svg)"
+        sections = [*map(own_server.section, servers), image]
+        text = _replace(text, own_server.NAME, "\n\n".join(sections))
     page.write_text(text)
 
 

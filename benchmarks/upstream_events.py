@@ -1,6 +1,6 @@
 """The upstream of `events`, in a process of its own: 100 server-sent events for each request.
 
-    python -m benchmarks.upstream_events PORT
+    python -m benchmarks.upstream_events PORT [EVENTS PERIOD_MS]
 
 It sends the response head when the request is complete, then one event every 2 ms; a late event
 does not shift the schedule. Each event contains the time when it was sent, on a clock that all
@@ -54,11 +54,11 @@ class _Stream:
         self.received.clear()
         return True
 
-    def send(self) -> bool:
+    def send(self, events: int) -> bool:
         """Send one event, and return whether more follow."""
         data = event(time.clock_gettime_ns(CLOCK))
         self.sent += 1
-        more = self.sent < EVENTS
+        more = self.sent < events
         self.sock.sendall(data if more else data + END)
         return more
 
@@ -66,8 +66,11 @@ class _Stream:
 class _Service:
     """The listener, its connections, and the schedule."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, events: int = EVENTS, period_ms: int = 0) -> None:
+        self._events, self._period_ns = events, period_ms * 1_000_000 or PERIOD_NS
         self._listener = socket.create_server((HOST, port), backlog=1024)
+        if not port:
+            print(self._listener.getsockname()[1], flush=True)
         self._streams: dict[int, _Stream] = {}
         self._due: list[tuple[int, int]] = []
 
@@ -98,7 +101,7 @@ class _Service:
             if stream.asked():
                 stream.sent = 0
                 stream.sock.sendall(HEAD)
-                due = time.clock_gettime_ns(CLOCK) + PERIOD_NS
+                due = time.clock_gettime_ns(CLOCK) + self._period_ns
                 heapq.heappush(self._due, (due, number))
         except OSError:
             self._close(number)
@@ -108,8 +111,8 @@ class _Service:
             due, number = heapq.heappop(self._due)
             stream = self._streams.get(number)
             try:
-                if stream is not None and stream.send():
-                    heapq.heappush(self._due, (due + PERIOD_NS, number))
+                if stream is not None and stream.send(self._events):
+                    heapq.heappush(self._due, (due + self._period_ns, number))
             except OSError:
                 self._close(number)
 
@@ -121,4 +124,4 @@ class _Service:
 
 
 if __name__ == "__main__":
-    _Service(int(sys.argv[1])).serve()
+    _Service(*map(int, sys.argv[1:])).serve()
