@@ -25,7 +25,8 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
 # Whole fleets under faults, for minutes: `make campaigns`, not `make test`.
-CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade
+CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
+  tests/conformance tests/model tests/simulation/test_simulation.py tests/simulation/test_command.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs
@@ -57,7 +58,7 @@ walkthroughs: $(READY) ## run the commands that people type, against whole fleet
 first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
 	@$(PY) -m tests.walkthroughs.first_minute $(ARGS)
 
-campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades
+campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))
 
 check: lint types layers coverage ## everything that must hold before a change is merged

@@ -1,4 +1,4 @@
-"""One deployment for all tests of this folder."""
+"""One deployment for all tests of a file."""
 
 import asyncio
 
@@ -9,7 +9,8 @@ from sidecar.cli.local_fleet.fleet import running
 from tests.integration.forks import forked_fleets
 
 
-@pytest.fixture(scope="package")  # not the session: its processes would slow down other tests
+# Without __init__.py, the scope "package" would keep its processes busy until the session ends.
+@pytest.fixture(scope="module")
 def deployment(tmp_path_factory):
     deployment = Deployment(tmp_path_factory.mktemp("conformance"))
     with forked_fleets(), running(deployment):

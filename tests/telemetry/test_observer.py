@@ -117,6 +117,7 @@ def test_a_request_counts_once_with_its_decision(
     world.observer.on_request_end(outcome, reason, 200, 1_000_000, 0, 0)
     after = scrape(world.metrics)
     grown = {key for key in after if after[key] != before.get(key, 0) and "total" in key[0]}
+    grown.discard(("process_cpu_seconds_total",))
     late = {("epochgate_late_writes_total",)} if outcome == "late" else set()
     decided = {("epochgate_decisions_total", *decision)} if decision is not None else set()
     assert grown == late | decided | {("epochgate_requests_total", RESULT_OF[outcome])}
