@@ -24,7 +24,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --generate-hashes --no-emit-index-url --no-emit-find-links --no-annotate \
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
-# Whole fleets under faults, for minutes: `make campaigns`, not `make test`.
+# Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/model tests/simulation/test_simulation.py tests/simulation/test_command.py
 

@@ -91,7 +91,8 @@ async def test_a_halt_of_one_sidecar_lasts_until_its_clear(world: World, kind: s
     name = str((await world.state())[kind])
     elsewhere = await known(world, stop(world, kind, "elsewhere"))
     assert (elsewhere["scope"], elsewhere["stops"]) == (kind, "nothing")
-    assert await answer(world, OTHER, GLOBEX) == (200, "")
+    # Only one peer has the order. If a beat that names it is read first, EG907 holds for a moment.
+    await permitted(world, OTHER, GLOBEX)
     halt_id = stop(world, kind, name, number=2)
     await until(world, OTHER, GLOBEX, (503, "EG902"))
     state = await world.state()
