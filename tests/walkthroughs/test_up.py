@@ -100,3 +100,12 @@ def test_own_peers_are_used_and_a_process_that_ends_is_reported(terminal, valkey
     sidecar = terminal.run(f"ps -o pid=,args= --ppid {pid} -ww | grep 'run sidecar'").split()[0]
     assert terminal.attempt(f"kill -KILL {sidecar}; wait {pid}")[0] == 69
     assert "up: sidecar has ended" in terminal.run("cat .terminal/job-*")
+
+
+def test_ctrl_c_does_not_wait_for_a_running_stream(isolated):
+    isolated.serve_chat(8000)
+    pid, _ = isolated.start("epochgate up 8000", STARTED)
+    body = json.dumps({"stream": True, "max_tokens": 500})  # ten seconds
+    client, _ = isolated.start(f"curl -sN 127.0.0.1:17001/v1/chat/completions -d '{body}'", "data:")
+    assert isolated.end(pid, "INT") == 0
+    assert isolated.attempt(f"wait {client}")[0], "the client can tell that the stream was cut"

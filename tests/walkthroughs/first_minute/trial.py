@@ -86,7 +86,7 @@ def try_gate(terminal, service_port, use_client=lambda url: None):
 
     started = time.monotonic()
     with terminal.running(up, is_ready) as summary:
-        request, halt, clear = re.findall(r"^  ((?:curl|epochgate) .*)", summary, re.MULTILINE)
+        request, halt, clear = re.findall(r"^  ((?:curl|epochgate) .*)", summary, re.MULTILINE)[:3]
         assert answers(200), summary
         first_answer_s = time.monotonic() - started
         use_client(f"http://127.0.0.1:{port}")
