@@ -55,4 +55,5 @@ def test_a_planted_fault_is_found(gate, fault, name, planted_ms):
         added = bench(direct, gated, "--turn 200ms --pairs 24")[name]["added"]
     sys.stdout.write(f"{name}: {added}\n")
     assert added["low"] > 0
-    assert planted_ms / 2 < added["value"] < planted_ms * 2
+    # On a busy machine, the relay wakes up late and really adds more than was planted.
+    assert planted_ms / 2 < added["value"] < planted_ms + 4
