@@ -207,6 +207,8 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         await plane.data_plane.serve(shutdown)
         for task in while_serving:
             task.cancel()
+        # Their own subtasks end a moment later, and could write a record after the last one.
+        await asyncio.wait(while_serving, timeout=1)
         parts.audit_log.finish()
         await writing
         await shutdown.unless_hurried(
