@@ -15,6 +15,7 @@ from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
+from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.options.peer_options import TIMEOUT_MS
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.report import ReportBody
@@ -23,7 +24,6 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
-from sidecar.sync.redis_connector import Connector
 
 POLL_S = 0.1
 WATCH_MAX_MS = 5000
@@ -104,21 +104,9 @@ async def _greet(peer: Peer, seen: Observation) -> None:
     except PeerError as error:
         seen.failures[peer.id] = error.detail
         return
-    seen.servers[peer.id] = {}
-    with (
-        contextlib.suppress(PeerError, OSError),
-        contextlib.closing(Connector(peer.address, TIMEOUT_MS, lambda: 0.0, None)) as connector,
-    ):
-        connection = await connector.open()
-        try:
-            async with asyncio.timeout(TIMEOUT_MS / 1000):
-                await connection.send([("INFO",)])
-                connection.limit(INFO_MAX_BYTES)
-                reply = await connection.reply()
-        finally:
-            connection.abort()
-        lines = reply.decode(errors="replace").splitlines() if isinstance(reply, bytes) else []
-        seen.servers[peer.id] = dict(line.split(":", 1) for line in lines if ":" in line)
+    reply = await ask(peer.address, "INFO", timeout_ms=TIMEOUT_MS, max_bytes=INFO_MAX_BYTES)
+    lines = reply.decode(errors="replace").splitlines() if isinstance(reply, bytes) else []
+    seen.servers[peer.id] = dict(line.split(":", 1) for line in lines if ":" in line)
 
 
 async def _read_beats(peer: Peer, trust: Trust) -> list[BeatBody]:

@@ -18,34 +18,40 @@ SEARCH_KEYS_MAX = 10_000  # KEYS would stall a larger database, and the sidecars
 
 async def read_time_ms(address: PeerAddress) -> int | None:
     """Return the wall clock of a peer, or None if the peer does not tell."""
-    reply = await _ask(address, "TIME")
+    reply = await ask(address, "TIME")
     parts = [part for part in reply if isinstance(part, bytes)] if isinstance(reply, list) else []
     if time := re.fullmatch(rb"(\d{1,11}) (\d{1,6})", b" ".join(parts)):
         return int(time[1]) * 1000 + int(time[2]) // 1000
-    info = await _ask(address, "INFO", "server")
+    info = await ask(address, "INFO", "server")
     found = re.search(rb"server_time_usec:(\d{1,17})", info) if isinstance(info, bytes) else None
     return int(found[1]) // 1000 if found else None
 
 
 async def find_keys(address: PeerAddress, pattern: str) -> list[str]:
     """Return the Redis keys that match a pattern, if the database is small and the peer tells."""
-    size = await _ask(address, "DBSIZE")
+    size = await ask(address, "DBSIZE")
     if not isinstance(size, int) or size > SEARCH_KEYS_MAX:
         return []
-    keys = await _ask(address, "KEYS", pattern)
+    keys = await ask(address, "KEYS", pattern)
     if not isinstance(keys, list):
         return []
     return [key.decode("ascii", "replace") for key in keys if isinstance(key, bytes)]
 
 
-async def _ask(address: PeerAddress, *command: str) -> Reply:
+async def ask(
+    address: PeerAddress,
+    *command: str,
+    timeout_ms: int = TIMEOUT_MS,
+    max_bytes: int = REPLY_MAX_BYTES,
+) -> Reply:
+    """Return the reply to one command, or None if the peer refuses it or does not answer."""
     # A connection of its own, because a denied command would delay the next batch of a `Peer`.
     try:
-        async with asyncio.timeout(TIMEOUT_MS / 1000):
-            connection = await Connector(address, TIMEOUT_MS, lambda: 0.0).open()
+        async with asyncio.timeout(timeout_ms / 1000):
+            connection = await Connector(address, timeout_ms, lambda: 0.0).open()
             try:
                 await connection.send([command])
-                connection.limit(REPLY_MAX_BYTES)
+                connection.limit(max_bytes)
                 return await connection.reply()
             finally:
                 connection.abort()
