@@ -41,7 +41,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute breakages latency lock venv clean
+  first-minute breakages latency lock programs venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -147,10 +147,13 @@ bench: $(COMPILED)/.built ## run one benchmark: NAME=decide
 # needed for nothing else, hence not in the lock.
 lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
 	@$(PROGRESS) $(PIP) install --quiet '$(UV)'
-	@$(COMPILE) pyproject.toml --output-file requirements.lock
+	@$(COMPILE) pyproject.toml --extra extauthz --output-file requirements.lock
 	@$(COMPILE) pyproject.toml --extra demo --group dev --output-file requirements-dev.lock
 	@$(COMPILE) --group fuzz --output-file requirements-fuzz.lock
 	@grep -c '==' requirements.lock requirements-dev.lock requirements-fuzz.lock
+
+programs: $(READY) ## install Kubernetes, Helm, proxies and image tools for the tests (needs micromamba)
+	@$(PROGRESS) $(PY) -m tests.programs
 
 venv: $(READY) ## make the environment and nothing else
 

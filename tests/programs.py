@@ -1,0 +1,64 @@
+"""Programs from conda-forge that tests run: a Kubernetes control plane, Helm, proxies and image tools.
+
+`python -m tests.programs` installs them with micromamba in the user's cache folder, or in the
+folder that EG_TEST_PROGRAMS names. `make programs` and `.ci/run` do that.
+"""
+
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+PACKAGES = (
+    "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2", "etcd=3.4",
+    "traefik=3.7", "caddy=2.11", "buildah", "netavark", "runc",
+)  # fmt: skip
+
+
+def prefix():
+    """Return the folder of the installation. Each list of packages has a folder of its own."""
+    if named := os.environ.get("EG_TEST_PROGRAMS"):
+        return Path(named)
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+    digest = hashlib.sha256(" ".join(PACKAGES).encode()).hexdigest()[:8]
+    return cache / "epochgate-tests" / f"programs-{digest}"
+
+
+def search_path():
+    """Return a value for PATH in which these programs come first."""
+    return os.pathsep.join([str(prefix() / "bin"), os.environ.get("PATH", ""), "/usr/sbin"])
+
+
+def require(name):
+    """Return the path of a program, or skip the test. In CI, a missing program is a failure."""
+    if found := shutil.which(name, path=search_path()):
+        return found
+    message = f"{name} is not installed; see `make programs` and .ci/run"
+    if os.environ.get("EG_TEST_REQUIRE_PROGRAMS"):
+        pytest.fail(message)
+    return pytest.skip(message, allow_module_level=True)
+
+
+def install():
+    done = prefix() / "installed"
+    if done.exists():
+        return
+    micromamba = shutil.which("micromamba")
+    if micromamba is None:
+        sys.exit("Install micromamba first: https://mamba.readthedocs.io")
+    sys.stdout.write(f"installing {', '.join(PACKAGES)} in {prefix()}\n")
+    sys.stdout.flush()
+    channel = ["--channel", "conda-forge", "--override-channels"]
+    subprocess.run(
+        [micromamba, "create", "--yes", "--quiet", "--prefix", prefix(), *channel, *PACKAGES],
+        check=True,
+    )
+    done.touch()
+
+
+if __name__ == "__main__":
+    install()
