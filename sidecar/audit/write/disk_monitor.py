@@ -114,8 +114,7 @@ class DiskMonitor:
             lacks_segment_space=journal.lacks_segment_space,
         )  # fmt: skip
         is_pruning = self._pruner is not None and self._pruner.is_pending
-        # Temporary files and reserved space come and go, which must not open the gate in between.
-        is_near = usage.used_bytes > settings.disk_budget_bytes - settings.segment_bytes
+        is_near = usage.used_bytes > _reopen_bytes(settings)
         is_over = level is Level.FULL or (self._holds_for_budget and is_near)
         self._update_budget_hold(is_over=is_over)
         await self._update_reserve(usage, is_pruning=is_pruning)
@@ -184,6 +183,17 @@ class DiskMonitor:
         if level is not self.level or is_due:
             self.level, self._reported_s = level, now_s
             self._on_level(level, usage)
+
+
+def _reopen_bytes(settings: sections.Audit) -> int:
+    """Return the size at which a log that has used up its budget stops holding the gate.
+
+    The size falls a little without pruning: a new checkpoint replaces its temporary file, and a
+    full segment returns the rest of its reserved space. This must not open the gate. Automatic
+    pruning frees only a quarter of the budget, so the gate does not wait for more than that.
+    """
+    room_bytes = max(settings.segment_bytes, 2 * segments.SLACK_BYTES)
+    return settings.disk_budget_bytes - min(room_bytes, settings.disk_budget_bytes // 4)
 
 
 def _set_aside(path: Path) -> None:

@@ -169,6 +169,22 @@ async def test_one_sink_suffices_and_the_gate_opens_when_it_has_confirmed(tmp_pa
         assert rig.log.monitor.level is Level.ENOUGH
 
 
+@pytest.mark.usefixtures("no_grace")
+async def test_the_gate_stays_closed_when_temporary_space_is_returned(tmp_path, monkeypatch):
+    """The next checkpoint would close it again, so requests would pass and fail in turns."""
+    async with running(tmp_path) as rig:
+        await rig.fill(0.6)
+        temporary = segments.SLACK_BYTES + 40 * 1024  # the end of a segment, and two checkpoints
+        for used, is_closed in (
+            (BUDGET - 1, False), (BUDGET, True), (BUDGET - temporary, True),
+            (BUDGET * 3 // 4, False),
+        ):  # fmt: skip
+            usage = disk_usage.DiskUsage(used, free_bytes=1 << 30)
+            monkeypatch.setattr(disk_usage, "measure", lambda _, usage=usage: usage)
+            await rig.settle()
+            assert rig.gate.snapshot.holds == (holds.BUDGET_FULL,) * is_closed
+
+
 async def test_a_cursor_of_another_history_confirms_nothing(tmp_path):
     async with running(tmp_path) as rig:
         await rig.fill()
