@@ -1,0 +1,110 @@
+{{- /* What several templates must agree on. Unless a comment says otherwise, pass the root context. */}}
+
+{{- define "epochgate.image" -}}
+{{- with .Values.image -}}
+{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
+{{- end }}
+{{- end }}
+
+{{- /* The labels of an object. Pass its name, such as epochgate-authority. */}}
+{{- define "epochgate.labels" -}}
+app.kubernetes.io/name: {{ . }}
+app.kubernetes.io/part-of: epochgate
+{{- end }}
+
+{{- /* The securityContext of a container that passes the standard `restricted`. Pass the user ID. */}}
+{{- define "epochgate.securityContext" -}}
+runAsUser: {{ . }}
+runAsGroup: {{ . }}
+runAsNonRoot: true
+readOnlyRootFilesystem: true
+allowPrivilegeEscalation: false
+capabilities: {drop: [ALL]}
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- /* The text of the trust document. */}}
+{{- define "epochgate.trust" -}}
+{{- $_ := include "epochgate.trustBody" . -}}
+{{ trim .Values.trust }}
+{{- end }}
+
+{{- /* What the trust document says, as JSON. Helm cannot verify the signatures; each process does. */}}
+{{- define "epochgate.trustBody" -}}
+{{- $advice := "Create one with `epochgate trust init --domain NAME --out trust`, and add --set-file trust=trust/trust.json" }}
+{{- if not .Values.trust }}
+  {{- fail (printf "trust: the trust document is missing. %s" $advice) }}
+{{- end }}
+{{- $body := get (fromJson .Values.trust) "payload" | toString | b64dec | fromJson }}
+{{- if ne (get $body "_type" | toString) "urn:epochgate:trust:v1" }}
+  {{- fail (printf "trust: this is not the text of a trust document. %s" $advice) }}
+{{- end }}
+{{- if and .Values.domain (ne .Values.domain $body.domain) }}
+  {{- fail (printf "domain: is %q, but the trust document belongs to %q. Check that you use the right trust.json" .Values.domain $body.domain) }}
+{{- end }}
+{{- toJson $body }}
+{{- end }}
+
+{{- define "epochgate.domain" -}}
+{{ (include "epochgate.trustBody" . | fromJson).domain }}
+{{- end }}
+
+{{- /* The peers in a configuration, as JSON. Pass root, user, and the folder and name of the password file. */}}
+{{- define "epochgate.peers" -}}
+{{- $values := .root.Values.peers }}
+{{- $count := (include "epochgate.trustBody" .root | fromJson).quorum.n | int }}
+{{- $urls := $values.urls }}
+{{- if not $urls }}
+  {{- range until $count }}
+    {{- $urls = append $urls (printf "redis://epochgate-peer-%d.%s.svc:6379" (add1 .) $.root.Release.Namespace) }}
+  {{- end }}
+{{- else if ne (len $urls) $count }}
+  {{- fail (printf "peers.urls: must have %d entries, as in the trust document, but has %d" $count (len $urls)) }}
+{{- end }}
+{{- $peers := list }}
+{{- range $index, $url := $urls }}
+  {{- $peer := dict "id" (printf "peer-%d" (add1 $index)) "url" $url }}
+  {{- if $values.password }}
+    {{- $_ := set $peer "passwordFile" (printf "%s/%s" $.folder $.file) }}
+    {{- if $.user }}{{ $_ := set $peer "username" $.user }}{{ end }}
+  {{- end }}
+  {{- if and $values.tls.ca (hasPrefix "rediss:" $url) }}
+    {{- $_ := set $peer "caFile" (printf "%s/ca.crt" $.folder) }}
+  {{- end }}
+  {{- if and $values.tls.clientCertificate (hasPrefix "rediss:" $url) }}
+    {{- $_ := set $peer "certFile" (printf "%s/tls.crt" $.folder) }}
+    {{- $_ := set $peer "keyFile" (printf "%s/tls.key" $.folder) }}
+  {{- end }}
+  {{- $peers = append $peers $peer }}
+{{- end }}
+{{- toJson $peers }}
+{{- end }}
+
+{{- /* A size such as 10Gi, in MiB. */}}
+{{- define "epochgate.mebibytes" -}}
+{{ mul (regexFind "^[0-9]+" . | atoi) (get (dict "Mi" 1 "Gi" 1024 "Ti" 1048576) (regexFind "[MGT]i" .)) }}
+{{- end }}
+
+{{- /*
+The file sidecar.yaml of every gate. The injector sets service, listen.inbound and intercept for each
+pod, with environment variables. Quorum and lease times come from the trust document.
+*/}}
+{{- define "epochgate.sidecarConfig" -}}
+{{- $own := deepCopy .Values.sidecar.config }}
+{{- $folder := "/etc/epochgate/credentials" }}
+{{- /* Kubernetes evicts a pod whose emptyDir is full, and each worker has its own limits. */}}
+{{- $share := div (include "epochgate.mebibytes" .Values.sidecar.diskSize) (get $own "workers" | default 1 | int) }}
+{{- $spec := dict
+  "service" "set-by-the-injector"
+  "region" .Values.region
+  "trust" (dict "file" "/etc/epochgate/config/trust.json")
+  "state" (dict "dir" "/var/lib/epochgate")
+  "listen" (dict "inbound" "127.0.0.1:17001" "status" "0.0.0.0:17011")
+  "sync" (dict "peers" (include "epochgate.peers" (dict "root" . "user" .Values.peers.readerUser "folder" $folder "file" "reader") | fromJsonArray))
+  "limits" (dict "bodyFiles" (printf "%dMiB" (div $share 10)))
+  "audit" (dict "retention" "72h" "diskBudget" (printf "%dMiB" (div (mul $share 8) 10)))
+  "drain" (dict "delay" "5s" "timeout" "25s")
+}}
+{{- $spec = mergeOverwrite $spec $own }}
+{{- dict "apiVersion" "epochgate.io/v1alpha1" "kind" "SidecarConfig" "metadata" (dict "name" "epochgate") "spec" $spec | toYaml }}
+{{- end }}

@@ -1,0 +1,146 @@
+# docs/helm.md explains these values. Private keys and passwords are never among them: they are in
+# Secrets that you create in the namespace of the release, as the notes of `helm install` show.
+
+# The trust document, from `epochgate trust init`: --set-file trust=trust/trust.json
+# It is public, but whoever changes it decides which keys new gates accept.
+trust: ""
+# The name of the fleet. If you set it, the chart refuses a trust document of another domain.
+domain: ""
+# The region of all gates in this cluster. An epoch can be limited to certain regions.
+region: default
+
+# One image runs gates, authorities, the log store and the webhook.
+image:
+  repository: epochgate
+  # Default: the version of the chart.
+  tag: ""
+  # sha256:... If you set it, the tag is not used.
+  digest: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets in the namespace of the release. Gated pods use their own imagePullSecrets.
+  pullSecrets: []
+
+# The namespaces with gated pods. The chart creates the Secret epochgate-credentials and the
+# NetworkPolicies in each of them. You switch the gate on with the label epochgate.io/gate=required.
+namespaces: []
+
+# What each service should be permitted to do. The chart has no epoch key, so a policy takes effect
+# only when you sign it. The notes print the command for each service.
+services: {}
+#  chat:
+#    policy: vllm       # the name of a shipped policy, or your own file, such as chat.yaml
+#    routes: ""         # your own route table; required with your own policy
+#    port: 8000         # the NetworkPolicy opens only this port of the service
+#    multiNode: false   # true opens all ports between the pods of the service, as NCCL and Ray need
+
+# The gate in each pod. A pod gets new values when it is created.
+sidecar:
+  resources:
+    requests: {cpu: 100m, memory: 96Mi}
+    limits: {memory: 256Mi}
+  # Size of the emptyDir with the state and the audit log. The log may fill 80 % of it, and stored
+  # request bodies 10 %.
+  diskSize: 10Gi
+  # Keys of SidecarConfig (docs/configuration.md) that replace those of the chart, for example
+  # {workers: 2, audit: {retention: 24h}}. Sinks are added to the log store.
+  config: {}
+
+# Authority N reads its keys from the Secret epochgate-authority-N (beat.json, log.json).
+authorities:
+  count: 2
+  # `preferred` uses different nodes if it can. With `required`, a pod waits for a node of its own.
+  spread: preferred
+  storage: {size: 1Gi, className: ""}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+  # Keys of AuthorityConfig that replace those of the chart, for example {log: {level: debug}}.
+  config: {}
+
+# Gates log in with the Secret epochgate-redis-reader (key reader), and authorities with the Secret
+# epochgate-redis-writer (key writer).
+peers:
+  # Your own servers, such as rediss://redis-1.example.com:6379. Without any, the chart runs as many
+  # peers as the trust document names. These are for a trial: one administrator can stop them all.
+  urls: []
+  # The accounts on your own servers. With an empty name, the processes send only the password.
+  readerUser: reader
+  writerUser: writer
+  # false if your own servers ask for no password.
+  password: true
+  tls:
+    # true if both Secrets also contain ca.crt. Otherwise the certificates of the image are used.
+    ca: false
+    # true if both Secrets also contain tls.crt and tls.key.
+    clientCertificate: false
+  # The other values apply only to the peers for a trial.
+  image: valkey/valkey:8.1
+  spread: preferred
+  storage: {size: 1Gi, className: ""}
+  resources:
+    requests: {cpu: 50m, memory: 64Mi}
+    limits: {memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
+# Keeps the audit logs of pods that are gone. Gates log in with the Secret epochgate-log-store (key
+# token). They go on serving while the log store is away.
+logStore:
+  enabled: true
+  storage: {size: 50Gi, className: ""}
+  resources:
+    requests: {cpu: 100m, memory: 96Mi}
+    limits: {memory: 512Mi}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+  # Keys of LogStoreConfig that replace those of the chart.
+  config: {}
+
+injection:
+  # `policy` uses a MutatingAdmissionPolicy, and `webhook` runs a webhook. `auto` uses the policy if
+  # the API server has it. With `none`, only pods from `epochgate inject` have a gate.
+  mode: auto
+  webhook:
+    replicas: 2
+    timeoutSeconds: 10
+    # A Secret of the type kubernetes.io/tls. Default: Helm makes a certificate and keeps it.
+    existingSecret: ""
+    # The certificate of the CA that signed existingSecret, as PEM.
+    caBundle: ""
+    # Instead of caBundle: the name of a Certificate of cert-manager in the namespace of the release.
+    certManagerCertificate: ""
+    resources:
+      requests: {cpu: 20m, memory: 64Mi}
+      limits: {memory: 192Mi}
+    nodeSelector: {}
+    tolerations: []
+    priorityClassName: ""
+
+admission: {}
+
+# NetworkPolicies work only if your network plugin enforces them.
+networkPolicy:
+  enabled: true
+  # Who may connect to gated services, as in `from` of a NetworkPolicy. Default: everybody. Policies
+  # add up, so set this if the namespaces already have policies that keep clients out.
+  clients: []
+  # Who may read the status ports, such as Prometheus. Default: everybody.
+  monitoring: []
+  # Ports of the proxies of Linkerd and Istio, which stay open for a service with `port`.
+  meshPorts: [4143, 4191, 15008, 15020, 15090]
+
+monitoring:
+  # ServiceMonitor, PodMonitor and PrometheusRule. `auto` creates them if the cluster has these kinds.
+  prometheus: auto
+  # Labels by which your Prometheus selects them, for example {release: kube-prometheus-stack}.
+  labels: {}
+  interval: 15s
+  # One ConfigMap for each dashboard, with the label that the sidecar of Grafana looks for.
+  dashboards:
+    enabled: true
+    labels: {grafana_dashboard: "1"}
