@@ -137,6 +137,35 @@ class TlsFiles:
         return context
 
 
+@dataclass(frozen=True, slots=True)
+class ServerTlsFiles:
+    """The certificate and the key that a server uses for TLS.
+
+    Attributes:
+        cert: The certificate with its chain.
+        key: Its private key.
+    """
+
+    cert: Path
+    key: Path
+
+    @property
+    def files(self) -> tuple[Path, ...]:
+        """The files to watch for changes."""
+        return (self.cert, self.key)
+
+    def load(self) -> ssl.SSLContext:
+        """Return a TLS context.
+
+        Raises:
+            ValueError: A file cannot be used.
+        """
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.minimum_version = ssl.TLSVersion.TLSv1_2
+        _show(context, self.cert, self.key)
+        return context
+
+
 def _trust(context: ssl.SSLContext, ca: Path) -> None:
     raw = _read("caFile", ca)
     _check_pem("caFile", ca, raw, _CERTIFICATE, "certificate")

@@ -7,6 +7,7 @@ because such a request never reaches the application. This server answers 400 an
 
 import asyncio
 import socket
+import ssl
 from collections.abc import Sequence
 
 from aiohttp import web
@@ -54,8 +55,10 @@ class _Site(web.BaseSite):
 
     __slots__ = ("_sock",)
 
-    def __init__(self, runner: web.AppRunner, sock: socket.socket) -> None:
-        super().__init__(runner)
+    def __init__(
+        self, runner: web.AppRunner, sock: socket.socket, tls: ssl.SSLContext | None
+    ) -> None:
+        super().__init__(runner, ssl_context=tls)
         self._sock = sock
 
     @property
@@ -68,7 +71,9 @@ class _Site(web.BaseSite):
         await super().start()
         loop, server = asyncio.get_running_loop(), self._runner.server
         assert server is not None
-        self._server = await loop.create_server(lambda: _handler(server, loop), sock=self._sock)
+        self._server = await loop.create_server(
+            lambda: _handler(server, loop), sock=self._sock, ssl=self._ssl_context
+        )
 
 
 def _handler(server: web.Server, loop: asyncio.AbstractEventLoop) -> _RequestHandler:
@@ -76,8 +81,10 @@ def _handler(server: web.Server, loop: asyncio.AbstractEventLoop) -> _RequestHan
     return _RequestHandler(server, loop=loop, access_log=None)  # type: ignore[arg-type]
 
 
-async def serve(app: web.Application, socks: Sequence[socket.socket]) -> web.AppRunner:
-    """Serve an application on sockets that listen already.
+async def serve(
+    app: web.Application, socks: Sequence[socket.socket], tls: ssl.SSLContext | None = None
+) -> web.AppRunner:
+    """Serve an application on sockets that listen already, with TLS if its settings are given.
 
     Returns:
         The runner. It knows the addresses, and its `cleanup()` closes the sockets.
@@ -85,5 +92,5 @@ async def serve(app: web.Application, socks: Sequence[socket.socket]) -> web.App
     runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=1)
     await runner.setup()
     for sock in socks:
-        await _Site(runner, sock).start()
+        await _Site(runner, sock, tls).start()
     return runner
