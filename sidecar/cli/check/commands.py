@@ -1,36 +1,46 @@
 """`epochgate check`: run the checks of a deployment, and print what to do about each problem.
 
 To add a check, write a function that takes a `Deployment` and yields findings, and add it to
-`CHECKS`. Its docstring is its description in `--help`.
+`CHECKS`. A check of manifests and clusters takes an `Inventory`, and is in `INVENTORY_CHECKS`. The
+docstring of the function is its description in `--help`.
 """
 
+import functools
 import itertools
 import os
 import time
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from pathlib import Path
+from typing import TypeVar
 
 import click
+from click.core import ParameterSource
 
 from sidecar import clock
+from sidecar.cli import kubectl
 from sidecar.cli.check import (
     file_checks,
     fleet_checks,
     governance_checks,
     halt_checks,
+    manifest_files,
     peer_checks,
     service_checks,
 )
 from sidecar.cli.check.deployment import Deployment, Files, look_at
 from sidecar.cli.check.finding import Finding
+from sidecar.cli.check.inventory import Inventory, check_sources
+from sidecar.cli.check.kubernetes import cluster
 from sidecar.cli.options.common_options import DURATION, FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
 from sidecar.cli.output import console
 from sidecar.config import read
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.instant import boot_after, ms_until
+
+T = TypeVar("T")
 
 RETRY_S = 0.5
 
@@ -53,12 +63,25 @@ CHECKS: Mapping[str, Callable[[Deployment], Iterable[Finding]]] = {
     "service": service_checks.service,
     "bypass": service_checks.ways_around,
 }
-_WIDTH = max(map(len, CHECKS))
-_LIST = "\n".join(f"  {name:<{_WIDTH}}  {function.__doc__}" for name, function in CHECKS.items())
+INVENTORY_CHECKS: Mapping[str, Callable[[Inventory], Iterable[Finding]]] = {
+    "objects": check_sources,
+}
+_WIDTH = max(map(len, [*CHECKS, *INVENTORY_CHECKS]))
+_MANIFESTS = click.Path(path_type=Path, exists=True, allow_dash=True)
+Findings = list[tuple[str, Finding]]
+
+
+def _describe(checks: Mapping[str, object]) -> str:
+    return "\n".join(f"  {name:<{_WIDTH}}  {function.__doc__}" for name, function in checks.items())
+
 
 EXAMPLES = f"""\b
 Checks:
-{_LIST}
+{_describe(CHECKS)}
+
+\b
+Checks with --cluster or --manifests:
+{_describe(INVENTORY_CHECKS)}
 
 \b
 Examples:
@@ -68,13 +91,56 @@ Examples:
 """
 
 
+@dataclass(frozen=True, slots=True)
+class _Places:
+    """The values of the options that name manifests and clusters."""
+
+    manifests: tuple[Path, ...]
+    has_cluster: bool
+    namespace: str
+    assume_labelled: bool
+
+    def read(self) -> Inventory:
+        inventory = manifest_files.read(self.manifests, self.namespace)
+        inventory.assume_labelled = self.assume_labelled
+        if self.has_cluster:
+            console.show_progress("reading the cluster ...")
+            cluster.read_into(inventory)
+        return inventory
+
+
+def _place_options(command: Callable[..., None]) -> Callable[..., None]:
+    @click.option("--cluster", "has_cluster", is_flag=True,
+                  help="Check the workloads and proxies of a Kubernetes cluster.")  # fmt: skip
+    @click.option("--manifests", multiple=True, type=_MANIFESTS, metavar="PATH",
+                  help="Check the Kubernetes manifests and proxy configurations in a file or "
+                       "folder; `-` is standard input. Can be repeated.")  # fmt: skip
+    @click.option("--namespace", "-n", default="", metavar="NAME",
+                  help="Namespace of the objects in --manifests that name none.")  # fmt: skip
+    @click.option("--assume-labelled", is_flag=True,
+                  help="Assume that namespaces which --manifests do not define have the label "
+                       "epochgate.io/gate=required.")  # fmt: skip
+    @functools.wraps(command)
+    def collected(
+        *, manifests: tuple[Path, ...], has_cluster: bool, namespace: str, assume_labelled: bool,
+        **rest: object,
+    ) -> None:  # fmt: skip
+        if (namespace or assume_labelled) and not manifests:
+            raise click.UsageError("--namespace and --assume-labelled need --manifests")
+        command(places=_Places(manifests, has_cluster, namespace, assume_labelled), **rest)
+
+    return collected
+
+
 @click.command(epilog=EXAMPLES)
 @peer_options
 @click.option("--sidecar", "sidecar_file", type=FILE,
               help="Configuration file of the sidecar on this machine. If you have no file of an "
                    "authority, give this file with --config instead.")  # fmt: skip
+@_place_options
+@kubectl.kube_context_option
 @click.option("--only", multiple=True, metavar="CHECK", show_default="all checks",
-              type=click.Choice(list(CHECKS), case_sensitive=False),
+              type=click.Choice([*CHECKS, *INVENTORY_CHECKS], case_sensitive=False),
               help="Name of a check to run. Can be repeated.")  # fmt: skip
 @click.option("--wait", "wait_ms", default="0s", show_default=True, type=DURATION,
               help="Repeat the checks for at most this time, until none fails.")  # fmt: skip
@@ -84,6 +150,7 @@ def check(
     *,
     options: PeerOptions,
     sidecar_file: Path | None,
+    places: _Places,
     only: tuple[str, ...],
     wait_ms: int,
     strict: bool,
@@ -93,16 +160,29 @@ def check(
 
     The command reads the peers and the files on this machine. It needs no key and changes nothing.
 
+    With --cluster or --manifests, it lists what would pass without a gate and what Kubernetes would
+    refuse. It then reads the peers only if --config, --peer or --sidecar names them.
+
     Exit status 1: a check has failed.
     """
-    files = _read_files(options, sidecar_file)
-    names = [name for name in CHECKS if name in only or not only]
+    has_places = bool(places.manifests) or places.has_cluster
+    has_fleet = not has_places or _names_fleet()
+    for name in only:
+        if name in INVENTORY_CHECKS and not has_places:
+            raise click.UsageError(f"--only {name} needs --cluster or --manifests")
+        if name in CHECKS and not has_fleet:
+            raise click.UsageError(f"--only {name} needs the peers; add --config authority.yaml")
+    if wait_ms and manifest_files.STANDARD_INPUT in places.manifests:
+        raise click.UsageError("--wait cannot read standard input again; give --manifests a file")
+    files = _read_files(options, sidecar_file) if has_fleet else None
     bad = ("failed", "warning") if strict else ("failed",)
     deadline = boot_after(clock.now().boot, wait_ms)
-    console.show_progress("reading the peers ...")
+    console.show_progress("reading the peers ..." * has_fleet)
     while True:
-        deployment = look_at(files)
-        findings = [(name, finding) for name in names for finding in CHECKS[name](deployment)]
+        findings = [] if files is None else _run(CHECKS, look_at(files), only)
+        if has_places:
+            # What cannot be read may contain anything, so this is reported with every check.
+            findings += _run(INVENTORY_CHECKS, places.read(), only and (*only, "objects"))
         problems = [name for name, finding in findings if finding.result in bad]
         if not problems or ms_until(deadline, clock.now().boot) <= 0:
             break
@@ -115,6 +195,20 @@ def check(
     else:
         _print_findings(findings)
     click.get_current_context().exit(console.FAILURE if problems else console.OK)
+
+
+def _names_fleet() -> bool:
+    """Return whether the user has typed an option for the peers; a context does not count."""
+    source = click.get_current_context().get_parameter_source
+    names = ("config", "peers", "sidecar_file")
+    return any(source(name) is ParameterSource.COMMANDLINE for name in names)
+
+
+def _run(
+    checks: Mapping[str, Callable[[T], Iterable[Finding]]], subject: T, only: Sequence[str]
+) -> Findings:
+    names = [name for name in checks if name in only or not only]
+    return [(name, finding) for name in names for finding in checks[name](subject)]
 
 
 def _read_files(options: PeerOptions, sidecar_file: Path | None) -> Files:

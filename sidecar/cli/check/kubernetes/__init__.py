@@ -1,0 +1,1 @@
+"""Checks of Kubernetes objects: which pods pass without a gate, and which are refused."""

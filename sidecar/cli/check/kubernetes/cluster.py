@@ -1,0 +1,78 @@
+"""Read the objects of a cluster for `epochgate check --cluster`."""
+
+import json
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from sidecar.cli import kubectl
+from sidecar.cli.check.finding import Finding
+from sidecar.cli.check.inventory import Document, Inventory, table_at, tables_at
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+
+CREDENTIALS = "epochgate-credentials"
+_ADMISSION = "admissionregistration.k8s.io"
+RESOURCES = (
+    "namespaces", "pods", "services", "configmaps", "replicationcontrollers", "deployments.apps",
+    "replicasets.apps", "statefulsets.apps", "daemonsets.apps", "jobs.batch", "cronjobs.batch",
+    "networkpolicies.networking.k8s.io", "ingresses.networking.k8s.io",
+    f"validatingadmissionpolicies.{_ADMISSION}", f"validatingadmissionpolicybindings.{_ADMISSION}",
+    f"mutatingwebhookconfigurations.{_ADMISSION}",
+)  # fmt: skip
+# These are read if the API server has them.
+OPTIONAL_RESOURCES = (
+    f"mutatingadmissionpolicies.{_ADMISSION}", f"mutatingadmissionpolicybindings.{_ADMISSION}",
+    "envoyfilters.networking.istio.io", "authorizationpolicies.security.istio.io",
+    "istiooperators.install.istio.io", "httproutes.gateway.networking.k8s.io",
+    "grpcroutes.gateway.networking.k8s.io", "securitypolicies.gateway.envoyproxy.io",
+    "middlewares.traefik.io", "ingressroutes.traefik.io",
+)  # fmt: skip
+_UNKNOWN_KIND = "doesn't have a resource type"
+
+
+def read_into(inventory: Inventory) -> None:
+    """Add the objects of all namespaces. Secrets are added without their values.
+
+    Raises:
+        CliError: kubectl is missing, or the cluster does not answer.
+    """
+    listed = tables_at(_parse(kubectl.run("get", "--raw", "/apis")), "groups")
+    groups = {group.get("name") for group in listed}
+    optional = [kind for kind in OPTIONAL_RESOURCES if kind.partition(".")[2] in groups]
+    objects = [*_list(RESOURCES, inventory), *_list(optional, inventory)]
+    for secret in _list(["secrets"], inventory, f"--field-selector=metadata.name={CREDENTIALS}"):
+        metadata = {key: table_at(secret, "metadata").get(key) for key in ("name", "namespace")}
+        keys = dict.fromkeys(table_at(secret, "data"), "")
+        objects.append({"kind": "Secret", "metadata": metadata, "data": keys})
+    for value in objects:
+        document = Document("", value, is_live=True)
+        inventory.add(replace(document, origin=document.title))
+    inventory.has_cluster = True
+    inventory.sources.append(Finding("ok", f"read {len(objects):,} objects of the cluster"))
+
+
+def _parse(text: str) -> object:
+    try:
+        return json.loads(text)
+    except ValueError:
+        message = "kubectl get: the answer is not that of an API server; check --kube-context"
+        raise CliError(message, console.UNAVAILABLE) from None
+
+
+def _list(kinds: Sequence[str], inventory: Inventory, *options: str) -> Iterator[kubectl.Object]:
+    if not kinds:
+        return
+    try:
+        yield from kubectl.list_objects(",".join(kinds), "--all-namespaces", *options)
+    except CliError as error:
+        if len(kinds) > 1:  # one kind must not hide the others
+            for kind in kinds:
+                yield from _list([kind], inventory, *options)
+        elif not (kinds[0] in OPTIONAL_RESOURCES and _UNKNOWN_KIND in error.message):
+            inventory.unread_resources.add(kinds[0].partition(".")[0])
+            # Many people may see workloads but no Secrets, and no pod passes ungated because of it.
+            inventory.sources.append(Finding(
+                "warning" if kinds[0] == "secrets" else "failed",
+                f"{kinds[0]} cannot be read: {error.message}",
+                "Use an account that may list these objects in all namespaces.",
+            ))  # fmt: skip
