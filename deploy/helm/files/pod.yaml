@@ -144,8 +144,8 @@ intercept:
   env:
     - {name: EPOCHGATE_LISTEN__INBOUND, value: "{inbound}"}
     - {name: EPOCHGATE_LISTEN__TRANSPARENT, value: "{transparent}"}
-    - {name: EPOCHGATE_POD__MODE, value: "{mode}"}
-    - {name: EPOCHGATE_POD__EXCLUDE, value: "{exclude}"}
+    - {name: EPOCHGATE_POD_MODE, value: "{mode}"}
+    - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
   securityContext:
     # Added capabilities work only for root.
     runAsUser: 0
@@ -177,10 +177,10 @@ gate:
     - {name: EPOCHGATE_LISTEN__TRANSPARENT, value: "{transparent}"}
     # The gate also opens this port at the addresses of the pod.
     - {name: EPOCHGATE_LISTEN__STATUS, value: "127.0.0.1:17011"}
-    - {name: EPOCHGATE_POD__MODE, value: "{mode}"}
-    - {name: EPOCHGATE_POD__PORTS, value: "{ports}"}
-    - {name: EPOCHGATE_POD__EXCLUDE, value: "{exclude}"}
-    - {name: EPOCHGATE_POD__ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
+    - {name: EPOCHGATE_POD_MODE, value: "{mode}"}
+    - {name: EPOCHGATE_POD_PORTS, value: "{ports}"}
+    - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
+    - {name: EPOCHGATE_POD_ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
     - {name: EPOCHGATE_DRAIN__DELAY, value: "{drainDelay}"}
     - {name: EPOCHGATE_DRAIN__TIMEOUT, value: "{drainTimeout}"}
     - {name: POD_NAME, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}}
@@ -225,10 +225,10 @@ agent:
   args: [agent]
   restartPolicy: Always
   env:
-    - {name: EPOCHGATE_POD__MODE, value: "{mode}"}
-    - {name: EPOCHGATE_POD__PORTS, value: "{ports}"}
-    - {name: EPOCHGATE_POD__EXCLUDE, value: "{exclude}"}
-    - {name: EPOCHGATE_POD__ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
+    - {name: EPOCHGATE_POD_MODE, value: "{mode}"}
+    - {name: EPOCHGATE_POD_PORTS, value: "{ports}"}
+    - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
+    - {name: EPOCHGATE_POD_ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
     - {name: EPOCHGATE_AGENT_PROBES, value: "{probes}"}
     - {name: EPOCHGATE_AGENT_ISTIO_PROBES, value: "{istioProbes}"}
   # The service starts only after the agent has reserved its ports.
