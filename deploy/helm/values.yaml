@@ -31,6 +31,7 @@ services: {}
 #    policy: vllm       # the name of a shipped policy, or your own file, such as chat.yaml
 #    routes: ""         # your own route table; required with your own policy
 #    port: 8000         # the NetworkPolicy opens only this port of the service
+#    otherPorts: []     # further ports that it opens
 #    multiNode: false   # true opens all ports between the pods of the service, as NCCL and Ray need
 
 # The gate in each pod. A pod gets new values when it is created.
@@ -90,7 +91,9 @@ peers:
 # Keeps the audit logs of pods that are gone. Gates log in with the Secret epochgate-log-store (key
 # token). They go on serving while the log store is away.
 logStore:
-  enabled: true
+  enabled: false
+  # Age at which the log store deletes records. "0" keeps all of them.
+  retention: 720h
   storage: {size: 50Gi, className: ""}
   resources:
     requests: {cpu: 100m, memory: 96Mi}
@@ -129,6 +132,13 @@ networkPolicy:
   # Who may connect to gated services, as in `from` of a NetworkPolicy. Default: everybody. Policies
   # add up, so set this if the namespaces already have policies that keep clients out.
   clients: []
+  # The ports that are open for a service without `port` under `services`. All others are closed,
+  # also between pods. If your network plugin ignores endPort, list the ports one by one.
+  ports:
+    - {port: 1, endPort: 17001, protocol: TCP}
+    - {port: 17015, endPort: 32767, protocol: TCP}
+  # Who may reach peers and log store besides the injected gates, such as sidecars that you added by hand.
+  otherGates: []
   # Who may read the status ports, such as Prometheus. Default: everybody.
   monitoring: []
   # Ports of the proxies of Linkerd and Istio, which stay open for a service with `port`.

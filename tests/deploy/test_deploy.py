@@ -50,7 +50,11 @@ GATE = named("Deployment", "chat")["spec"]["template"]["spec"]
 # Files.
 
 
-@pytest.mark.parametrize("path", sorted(DEPLOY.rglob("*.yaml")), ids=lambda path: path.name)
+# The templates of the chart become YAML when Helm renders them: see tests/kubernetes/chart.
+YAML_FILES = sorted({*DEPLOY.rglob("*.yaml")} - {*DEPLOY.glob("helm/templates/**/*.yaml")})
+
+
+@pytest.mark.parametrize("path", YAML_FILES, ids=lambda path: path.name)
 def test_every_file_parses(path: Path) -> None:
     assert documents(path)
 

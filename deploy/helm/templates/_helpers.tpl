@@ -36,7 +36,7 @@ seccompProfile: {type: RuntimeDefault}
   {{- fail (printf "trust: the trust document is missing. %s" $advice) }}
 {{- end }}
 {{- $body := get (fromJson .Values.trust) "payload" | toString | b64dec | fromJson }}
-{{- if ne (get $body "_type" | toString) "urn:epochgate:trust:v1" }}
+{{- if not (and (eq (get $body "_type" | toString) "urn:epochgate:trust:v1") (regexMatch "^[a-z0-9][a-z0-9._-]*$" (get $body "domain" | toString))) }}
   {{- fail (printf "trust: this is not the text of a trust document. %s" $advice) }}
 {{- end }}
 {{- if and .Values.domain (ne .Values.domain $body.domain) }}
@@ -93,7 +93,17 @@ pod, with environment variables. Quorum and lease times come from the trust docu
 {{- $own := deepCopy .Values.sidecar.config }}
 {{- $folder := "/etc/epochgate/credentials" }}
 {{- /* Kubernetes evicts a pod whose emptyDir is full, and each worker has its own limits. */}}
-{{- $share := div (include "epochgate.mebibytes" .Values.sidecar.diskSize) (get $own "workers" | default 1 | int) }}
+{{- $workers := get $own "workers" | default 1 | int }}
+{{- if lt $workers 1 }}
+  {{- fail "sidecar.config.workers: must be a number, because the chart divides sidecar.diskSize among the workers" }}
+{{- end }}
+{{- $share := div (include "epochgate.mebibytes" .Values.sidecar.diskSize) $workers }}
+{{- if lt $share 64 }}
+  {{- fail "sidecar.diskSize: is too small for an audit log. Give each worker at least 64Mi" }}
+{{- end }}
+{{- if or (hasKey ($own.audit | default dict) "diskBudget") (hasKey ($own.limits | default dict) "bodyFiles") }}
+  {{- fail "sidecar.config: audit.diskBudget and limits.bodyFiles follow from sidecar.diskSize, so that they fit the volume. Set that value instead" }}
+{{- end }}
 {{- $spec := dict
   "service" "set-by-the-injector"
   "region" .Values.region
@@ -102,9 +112,87 @@ pod, with environment variables. Quorum and lease times come from the trust docu
   "listen" (dict "inbound" "127.0.0.1:17001" "status" "0.0.0.0:17011")
   "sync" (dict "peers" (include "epochgate.peers" (dict "root" . "user" .Values.peers.readerUser "folder" $folder "file" "reader") | fromJsonArray))
   "limits" (dict "bodyFiles" (printf "%dMiB" (div $share 10)))
-  "audit" (dict "retention" "72h" "diskBudget" (printf "%dMiB" (div (mul $share 8) 10)))
+  "audit" (dict "retention" "72h" "diskBudget" (printf "%dMiB" (div (mul $share 8) 10)) "segmentSize" (printf "%dMiB" (min 64 (div $share 32))))
   "drain" (dict "delay" "5s" "timeout" "25s")
 }}
 {{- $spec = mergeOverwrite $spec $own }}
+{{- if .Values.logStore.enabled }}
+  {{- $sink := dict "name" "log-store" "kind" "log-store" "url" (printf "http://epochgate-log-store.%s.svc:17015/v1/records" .Release.Namespace) "tokenFile" (printf "%s/log-store" $folder) }}
+  {{- $_ := set $spec.audit "sinks" (append ($spec.audit.sinks | default list) $sink) }}
+{{- end }}
 {{- dict "apiVersion" "epochgate.io/v1alpha1" "kind" "SidecarConfig" "metadata" (dict "name" "epochgate") "spec" $spec | toYaml }}
+{{- end }}
+
+{{- /* What the pods of the chart have in common. Pass root, name, user, and the values of the part. */}}
+{{- define "epochgate.podSettings" -}}
+automountServiceAccountToken: false
+{{- /* With service links, the Services of the chart would set EPOCHGATE_... variables. */}}
+enableServiceLinks: false
+securityContext: {fsGroup: {{ .user }}, fsGroupChangePolicy: OnRootMismatch}
+{{- with .root.Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- if .values.spread }}
+{{- $others := printf "labelSelector: {matchLabels: {app.kubernetes.io/name: %s}}" .name }}
+affinity:
+  podAntiAffinity:
+    {{- if eq .values.spread "required" }}
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        {{ $others }}
+    {{- end }}
+    preferredDuringSchedulingIgnoredDuringExecution:
+      {{- range $topology := list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+      - weight: 100
+        podAffinityTerm:
+          topologyKey: {{ $topology }}
+          {{ $others }}
+      {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* The volume `data` of a StatefulSet. Pass `storage` of the part. */}}
+{{- define "epochgate.dataVolume" -}}
+volumeClaimTemplates:
+  - apiVersion: v1
+    kind: PersistentVolumeClaim
+    metadata: {name: data}
+    spec:
+      accessModes: [ReadWriteOnce]
+      {{- with .className }}
+      storageClassName: {{ quote . }}
+      {{- end }}
+      resources: {requests: {storage: {{ quote .size }}}}
+{{- end }}
+
+{{- /* Lets a drain take one pod at a time. Pass root, name, count, and how many pods the fleet needs. */}}
+{{- define "epochgate.disruptionBudget" -}}
+{{- /* Without a spare pod, a budget would make every drain wait for ever. */}}
+{{- if gt (int .count) (int .needed) }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .name }}
+  namespace: {{ .root.Release.Namespace }}
+  labels: {{- include "epochgate.labels" .name | nindent 4 }}
+spec:
+  minAvailable: {{ sub .count 1 }}
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {app.kubernetes.io/name: {{ .name }}}
+{{- end }}
+{{- end }}
+
+{{- /* Not empty if the processes need a password or a certificate to connect to the peers. */}}
+{{- define "epochgate.peersNeedSecret" -}}
+{{- with .Values.peers }}{{ if or .password .tls.ca .tls.clientCertificate }}true{{ end }}{{ end }}
 {{- end }}

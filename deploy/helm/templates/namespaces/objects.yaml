@@ -1,0 +1,37 @@
+{{- $cluster := include "epochgate.cluster" . | fromJson }}
+{{- $secret := include "epochgate.credentialsSecret" . | fromYaml }}
+{{- $policies := include "epochgate.gatedNetworkPolicies" . | fromYamlArray }}
+{{- /* With these, Helm takes an object over if its namespace is added to `namespaces` later. */}}
+{{- $owner := dict
+  "labels" (dict "app.kubernetes.io/managed-by" "Helm")
+  "annotations" (dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace)
+}}
+{{- $items := list }}
+{{- range prepend $policies $secret }}
+  {{- $items = append $items (merge (deepCopy .) (dict "metadata" $owner)) }}
+{{- end -}}
+# What `epochgate cluster credentials` creates in a namespace. It fills in the data of the Secret.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: epochgate-namespace
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "epochgate.labels" "epochgate" | nindent 4 }}
+data:
+  objects.json: {{ dict "apiVersion" "v1" "kind" "List" "items" $items | toJson | quote }}
+{{- range $namespace := .Values.namespaces }}
+{{- if not (has $namespace $cluster.missingNamespaces) }}
+{{- $objects := $policies }}
+{{- /* While a source is missing, the copy stays as it is, so that new pods can still start. */}}
+{{- $copy := lookup "v1" "Secret" $namespace "epochgate-credentials" }}
+{{- if hasKey $cluster "credentials" }}
+  {{- $objects = append $objects (set (deepCopy $secret) "data" $cluster.credentials) }}
+{{- else if $copy }}
+  {{- $objects = append $objects (set (deepCopy $secret) "data" ($copy.data | default dict)) }}
+{{- end }}
+{{- range $objects }}
+---
+{{ merge (deepCopy .) (dict "metadata" (dict "namespace" $namespace)) | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
