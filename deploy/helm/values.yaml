@@ -124,7 +124,28 @@ injection:
     tolerations: []
     priorityClassName: ""
 
-admission: {}
+# What the validating policy admits in gated namespaces. docs/admission.md explains each list.
+admission:
+  # Images of service meshes, without tag or digest. Only their containers may have NET_ADMIN and NET_RAW.
+  # If you use a mirror, replace this list.
+  meshImages:
+    - docker.io/istio/proxyv2
+    - gcr.io/istio-release/proxyv2
+    - registry.istio.io/release/proxyv2
+    - cr.l5d.io/linkerd/proxy
+    - cr.l5d.io/linkerd/proxy-init
+    - ghcr.io/linkerd/proxy
+    - ghcr.io/linkerd/proxy-init
+  # The programs that these containers may run instead of the entry point of their image.
+  meshCommands:
+    - /usr/lib/linkerd/linkerd2-network-validator
+    - /usr/lib/linkerd/linkerd2-proxy-identity
+    - /usr/lib/linkerd/linkerd2-proxy-init
+  # The capabilities that all other containers may add.
+  capabilities: [AUDIT_WRITE, CHOWN, DAC_OVERRIDE, FOWNER, FSETID, IPC_LOCK, KILL, MKNOD, NET_BIND_SERVICE,
+                 SETFCAP, SETGID, SETPCAP, SETUID, SYS_CHROOT, SYS_NICE, SYS_PTRACE, SYS_RESOURCE]
+  # Where other injectors may mount their volumes in the containers of the gate.
+  mountPaths: [/var/run/secrets, /var/run/datadog, /etc/localtime, /usr/share/zoneinfo]
 
 # NetworkPolicies work only if your network plugin enforces them.
 networkPolicy:
