@@ -29,6 +29,10 @@ class FileKind(Enum):
         "an authority configuration",
         "to check it, run: epochgate config check {}",
     )
+    LOG_STORE_CONFIG = (
+        "a log store configuration",
+        "to check it, run: epochgate config check {}",
+    )
     POLICY = "a policy", "to check it, run: epochgate policy check {}"
     ROUTES = "a route table", "to check it, run: epochgate policy check {}"
     PROFILE = "a profile", "to check it, run: epochgate policy check {}"
@@ -69,6 +73,7 @@ class FileKind(Enum):
 BY_NAME = {
     "SidecarConfig": FileKind.SIDECAR_CONFIG,
     "AuthorityConfig": FileKind.AUTHORITY_CONFIG,
+    "LogStoreConfig": FileKind.LOG_STORE_CONFIG,
     "GatePolicy": FileKind.POLICY,
     "RouteTable": FileKind.ROUTES,
     "Profile": FileKind.PROFILE,

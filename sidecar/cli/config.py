@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from sidecar import file_kind
 from sidecar.cli import named_files
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.output import console
@@ -14,9 +15,10 @@ from sidecar.config.check import against_trust, guarantee
 from sidecar.config.json_schema import schema as json_schema
 from sidecar.config.keys import KINDS
 from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import read_any
+from sidecar.config.read import read_any, read_log_store
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.objects.trust import Trust
+from sidecar.file_kind import FileKind
 
 EXAMPLES = """\b
 Examples:
@@ -59,6 +61,9 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
 
     Exit status 78: the configuration has a mistake.
     """
+    if _is_log_store(file):
+        _check_log_store(file, strict=strict)
+        return
     loaded = read_any(file, os.environ, files=False, trust=trust_file)
     trust = None if trust_file is None else _read_trust(trust_file)
     found = named_files.inspect(loaded)
@@ -88,6 +93,23 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
             console.print_text(f"  {name} = {value}")
 
 
+def _is_log_store(file: Path) -> bool:
+    return file_kind.recognize(file) is FileKind.LOG_STORE_CONFIG
+
+
+def _check_log_store(file: Path, *, strict: bool) -> None:
+    loaded = read_log_store(file, os.environ)
+    warnings = list(loaded.warnings)
+    try:
+        loaded.config.token_file.load()
+    except ValueError as error:
+        warnings.append(Problem("spec.tokenFile", str(error), ""))
+    if strict and warnings:
+        raise ConfigError(warnings)
+    _print_problems("warning", warnings)
+    console.print_text(f"ok: {file}{', but see the warnings' if warnings else ''}")
+
+
 def _read_trust(file: Path) -> Trust:
     try:
         return named_files.read_trust(file)
@@ -109,7 +131,11 @@ def show(file: Path, output: str) -> None:
     The command also prints where each value was set. Environment variables override the values in
     FILE. Password files are not read.
     """
-    loaded = read_any(file, os.environ, files=False)
+    loaded = (
+        read_log_store(file, os.environ)
+        if _is_log_store(file)
+        else read_any(file, os.environ, files=False)
+    )
     _print_problems("warning", loaded.warnings)
     origins = loaded.origins
     if output == "json":

@@ -99,8 +99,11 @@ def _sizes(values: Mapping[str, Any]) -> list[tuple[str, str]]:
         least = BUDGET_SEGMENTS * segment
         why = f"must be 0 or at least {BUDGET_SEGMENTS} times audit.segmentSize ({least} bytes)"
         errors.append(("audit.diskBudget", f"{why}; raise it, or lower audit.segmentSize"))
-    if 0 < (values.get("audit.retention") or 0) < RETENTION_MIN_MS:
-        errors.append(("audit.retention", "must be at least 1h, or 0 to keep all records"))
+    errors += [
+        (key, "must be at least 1h, or 0 to keep all records")
+        for key in ("audit.retention", "retention", "minRetention")
+        if 0 < (values.get(key) or 0) < RETENTION_MIN_MS
+    ]
     head = values.get("limits.head")
     errors += [
         (key, f"must be at most limits.head ({head} bytes)")

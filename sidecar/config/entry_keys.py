@@ -64,14 +64,15 @@ SINK: tuple[Field, ...] = (
         Unit.SINK_KIND,
         "Type of the sink: `redis` (one stream for each log), `http` (batches in the format of "
         "OPA decision logs), `otlp` (OpenTelemetry logs over HTTP), `otlp-traces` (one "
-        "OpenTelemetry span for each request) or `stdout`.",
+        "OpenTelemetry span for each request), `stdout` or `log-store` (a copy that can be "
+        "verified, in the process `epochgate run log-store`).",
         required=True,
     ),
     Field(
         "url",
         Unit.TEXT,
         "Address of the receiver: `redis://...` or `rediss://...` for `redis`, "
-        "`http(s)://host/path` for `http`, `otlp` and `otlp-traces`.",
+        "`http(s)://host/path` for `http`, `otlp`, `otlp-traces` and `log-store`.",
     ),
     Field(
         "required",
@@ -100,7 +101,8 @@ SINK: tuple[Field, ...] = (
     Field(
         "tokenFile",
         Unit.FILE,
-        "For `http`, `otlp` and `otlp-traces`: file that contains only the bearer token.",
+        "For `http`, `otlp`, `otlp-traces` and `log-store`: file that contains only the bearer "
+        "token.",
     ),
     *_TLS,
     Field(

@@ -14,7 +14,7 @@ LEVELS = ("debug", "info", "warning", "error")
 LOOPBACK = ("strict", "standard")
 FRESHNESS = ("clock", "nonce", "both")
 FORWARDED_FOR = ("leave", "append", "replace")
-SINK_KINDS = ("redis", "http", "otlp", "otlp-traces", "stdout")
+SINK_KINDS = ("redis", "http", "otlp", "otlp-traces", "stdout", "log-store")
 AUTO = "auto"  # value of `workers` that is stored as 0: one worker for each available core
 
 

@@ -26,6 +26,7 @@ from sidecar.config.keys import (
     TABLES,
 )
 from sidecar.config.problem import ConfigError, Problem, suggestion
+from sidecar.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
 from sidecar.config.sections import (
     AuthorityConfig,
     MeasuredFile,
@@ -47,7 +48,7 @@ _MAKERS: Mapping[Unit, Callable[[Mapping[str, Any]], object]] = {
     Unit.WITNESSES: lambda values: WitnessAddress(**values),
 }
 
-C = TypeVar("C", SidecarConfig, AuthorityConfig)
+C = TypeVar("C", SidecarConfig, AuthorityConfig, LogStoreConfig)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,11 +106,16 @@ def read_authority(
     return reader.result(_authority)
 
 
+def read_log_store(path: Path, environment: Mapping[str, str]) -> Loaded[LogStoreConfig]:
+    """Read a `LogStoreConfig`, but not its token. See `read_sidecar()` for the arguments."""
+    return _ConfigReader(path, LOG_STORE, environment, files=False).result(make_config)
+
+
 def read_any(
     path: Path, environment: Mapping[str, str], *, files: bool = True, trust: Path | None = None
 ) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:
     """Read the kind of configuration that the file names; `trust` stands in for `trust.file`."""
-    root = _parse(path, *KINDS)
+    root = _parse(path, SIDECAR, AUTHORITY)
     kind = root.items["kind"]
     if isinstance(kind, Scalar) and kind.text == AUTHORITY:
         return _ConfigReader(path, AUTHORITY, environment, trust, files=files).result(_authority)

@@ -125,14 +125,14 @@ class Sink:
 
     Attributes:
         name: Short name for metrics, logs and the files that store the position in the log.
-        kind: redis, http (the format of OPA decision logs), otlp, otlp-traces or stdout.
+        kind: redis, http (the format of OPA decision logs), otlp, otlp-traces, stdout or log-store.
         url: Where records are sent; None for stdout.
         required: Whether the gate closes while the sink is more than max_lag_ms behind (EG703).
         max_lag_ms: How long a record may wait for a required sink; 0: without limit.
         timeout_ms: Maximum time to wait for a response; then the same records are sent again.
         username: Redis ACL user, or None.
         password_file: File that contains the password (redis), or None.
-        token_file: File that contains the bearer token (http, otlp), or None.
+        token_file: File that contains the bearer token (http, otlp, log-store), or None.
         ca_file: Certificates to trust for this sink, or None for those of the system.
         cert_file: Client certificate with its chain, or None.
         key_file: Private key of the client certificate, or None if `cert_file` contains it.
@@ -140,7 +140,7 @@ class Sink:
     """
 
     name: str
-    kind: Literal["redis", "http", "otlp", "otlp-traces", "stdout"]
+    kind: Literal["redis", "http", "otlp", "otlp-traces", "stdout", "log-store"]
     url: str | None = None
     required: bool = False
     max_lag_ms: int = 0

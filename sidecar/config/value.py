@@ -23,6 +23,7 @@ _SINK_KEYS = {
     "otlp": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
     "otlp-traces": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
     "stdout": (),
+    "log-store": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
 }
 _EVERY_SINK = ("name", "kind", "required", "maxLag", "timeout")
 _READERS: Mapping[Unit, Callable[[str], object]] = {

@@ -23,6 +23,16 @@ spec:
     drift: 2000ppm
 """
 
+LOG_STORE = """\
+apiVersion: epochgate.io/v1alpha1
+kind: LogStoreConfig
+spec:
+  state: {dir: store}
+  listen: {public: "127.0.0.1:0"}
+  tokenFile: token
+  retention: 720h
+"""
+
 AUTHORITY = """\
 apiVersion: epochgate.io/v1alpha1
 kind: AuthorityConfig

@@ -10,10 +10,11 @@ from sidecar.config.json_schema import schema
 from sidecar.config.keys import AUTHORITY, KINDS, SIDECAR
 from sidecar.config.problem import ConfigError
 from sidecar.config.read import read_any
+from sidecar.config.roles.log_store import LOG_STORE
 from sidecar.config.sections import SidecarConfig
 from tests.config import builders
 
-TEXTS = {SIDECAR: builders.SIDECAR, AUTHORITY: builders.AUTHORITY}
+TEXTS = {SIDECAR: builders.SIDECAR, AUTHORITY: builders.AUTHORITY, LOG_STORE: builders.LOG_STORE}
 
 
 @pytest.mark.parametrize("kind", KINDS)

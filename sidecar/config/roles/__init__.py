@@ -1,0 +1,1 @@
+"""The configurations of processes other than sidecars and authorities."""
