@@ -44,6 +44,11 @@ class Cursor(Strict, frozen=True):
     v: Literal[1] = 1
 
 
+def start_of(log: str) -> Cursor:
+    """Return the position of the first record that a log ever had."""
+    return Cursor(log=log, number=0, offset=0, prev=FIRST_PREV, seq=0)
+
+
 def cursor_path(folder: Path, sink: str, log: str) -> Path:
     """Return the cursor file of a sink for one log.
 
@@ -94,7 +99,7 @@ def load(path: Path, log: str) -> Cursor:
     try:
         stored = canonical.load(path.read_bytes(), Cursor, MAX_BYTES)
     except FileNotFoundError:
-        return Cursor(log=log, number=0, offset=0, prev=FIRST_PREV, seq=0)
+        return start_of(log)
     except (OSError, ProtocolError) as error:
         raise CursorError(_unusable(path, str(error))) from None
     if stored.log != log:

@@ -34,6 +34,18 @@ class TooLargeError(RefusedError):
     """The receiver refuses the batch because it is too large."""
 
 
+class MissingRecordsError(SinkError):
+    """The receiver lacks records before this batch, so the log has to be sent again.
+
+    Args:
+        received: Number of records that the receiver has.
+    """
+
+    def __init__(self, received: int) -> None:
+        super().__init__(f"has only {received} records of this log; the log is sent again")
+        self.received = received
+
+
 def credential_failure(error: BaseException, *, tls: bool) -> str | None:
     """Return the problem with the credentials if they caused an error, else None.
 

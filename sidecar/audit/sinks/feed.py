@@ -34,11 +34,19 @@ _links = msgspec.json.Decoder(_Links).decode
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One record: its index, its time in ms since 1970, and its bytes without the newline."""
+    """One record.
+
+    Attributes:
+        seq: Its index.
+        ts: Its time in ms since 1970.
+        line: Its bytes without the newline.
+        segment: Number of the segment that contains it.
+    """
 
     seq: int
     ts: int
     line: bytes
+    segment: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,7 +87,7 @@ def read(folder: Path, cursor: Cursor, signed_size: int, records: int = BATCH_RE
         is_full = len(entries) >= records or (entries and size > BATCH_BYTES)
         if is_full or after.seq >= signed_size:
             break
-        entry = _check_entry(line, after)
+        entry = _check_entry(line, number, after)
         entries.append(entry)
         digest = hashlib.sha256(line).hexdigest()
         after = Cursor(log=cursor.log, number=number, offset=offset, prev=digest, seq=entry.seq + 1)
@@ -89,12 +97,12 @@ def read(folder: Path, cursor: Cursor, signed_size: int, records: int = BATCH_RE
     return Batch(tuple(entries), before, after, skipped)
 
 
-def _check_entry(line: bytes, cursor: Cursor) -> Entry:
+def _check_entry(line: bytes, segment: int, cursor: Cursor) -> Entry:
     links = _parse_links(line)
     if (links.seq, links.prev) != (cursor.seq, cursor.prev):
         problem = f"record {links.seq} does not continue the {cursor.seq} records sent before"
         raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, problem)
-    return Entry(links.seq, links.ts, line)
+    return Entry(links.seq, links.ts, line, segment)
 
 
 def _parse_links(line: bytes) -> _Links:

@@ -1,4 +1,4 @@
-"""Sends a batch as one HTTP request and interprets the response, for the kinds http and otlp.
+"""Sends a batch as one HTTP request and interprets the response.
 
 | response | meaning |
 |---|---|
@@ -40,9 +40,17 @@ class HttpPost:
         settings: Settings of the sink.
         content_type: Media type of the body.
         thread: Runs blocking work.
+        check_answer: Gets status and body of each response first. It may raise a SinkError that
+            says more than the status does.
     """
 
-    def __init__(self, settings: sections.Sink, content_type: str, thread: Thread) -> None:
+    def __init__(
+        self,
+        settings: sections.Sink,
+        content_type: str,
+        thread: Thread,
+        check_answer: Callable[[int, bytes], None] | None = None,
+    ) -> None:
         assert settings.url is not None, "the configuration requires a URL for this kind"
         self._url = settings.url
         self._headers = {
@@ -52,6 +60,7 @@ class HttpPost:
         }
         self._login = credentials.Login(settings)
         self._thread = thread
+        self._check_answer = check_answer
         self._session: aiohttp.ClientSession | None = None
 
     async def send(self, encode: Callable[[], bytes]) -> bytes:
@@ -79,6 +88,8 @@ class HttpPost:
                 ssl=access.tls or True,
             ) as answer:  # fmt: skip
                 response_body = await _read_limited(answer.content)
+                if self._check_answer is not None:
+                    self._check_answer(answer.status, response_body)
                 _check_status(answer.status, answer.headers)
                 return response_body
         except aiohttp.ClientSSLError as error:

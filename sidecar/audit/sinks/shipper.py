@@ -9,15 +9,24 @@
   some records are therefore sent again. More frequent writes would compete with the journal for the
   disk.
 * If the cursor file is unusable, or ahead of the log, nothing is sent.
+* If the receiver says that it lacks earlier records, the log is sent again from its oldest record.
 """
 
 import asyncio
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 from sidecar.audit.sinks import cursor, feed
 from sidecar.audit.sinks.cursor import Cursor, CursorError
-from sidecar.audit.sinks.exporter import Exporter, RefusedError, SinkError, Thread, TooLargeError
+from sidecar.audit.sinks.exporter import (
+    Exporter,
+    MissingRecordsError,
+    RefusedError,
+    SinkError,
+    Thread,
+    TooLargeError,
+)
 from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch
 from sidecar.audit.sinks.lag import SinkLag
 from sidecar.audit.sinks.signed_size import SignedSize
@@ -29,6 +38,7 @@ PAUSE_MIN_S = 0.1
 PAUSE_MAX_S = 5.0
 WAIT_MAX_S = 60.0  # longest wait that a receiver can request
 STORE_PERIOD_MS = 1_000
+LAST_PAUSE_S = 0.25  # between attempts while the process ends
 
 FAILING, SENDING, SKIPPED, LOST, STOPPED = "failing", "sending", "skipped", "lost", "stopped"
 
@@ -84,6 +94,8 @@ class LogShipper:
         self._report = report
         self._lag = SinkLag()
         self._log_grew = asyncio.Event()
+        self._is_ending = asyncio.Event()
+        self._received = 0  # records that the receiver had when it asked for the log again
         self._limit = BATCH_RECORDS
         self._pause_s = PAUSE_MIN_S
         self._stored: tuple[int, int] = (0, 0)  # seq, boot ns
@@ -142,6 +154,17 @@ class LogShipper:
             await self._log_grew.wait()
             self._log_grew.clear()
 
+    @property
+    def unsent(self) -> int:
+        """Return the number of signed records that the receiver has not acknowledged."""
+        return self._signed_size.size - (0 if self.cursor is None else self.cursor.seq)
+
+    async def finish(self) -> None:
+        """Wait until no record waits, and try again without long pauses. `run` must be running."""
+        self._is_ending.set()
+        if self.cursor is not None:
+            await self.is_idle.wait()
+
     async def _ship_batch(self, position: Cursor) -> None:
         """Send one batch and move the cursor after it."""
         wait_s = 0.0
@@ -157,6 +180,10 @@ class LogShipper:
             self.cursor = position = batch.after
             self._on_acknowledged(batch)
             await self._store_cursor(position, is_complete=position.seq >= self._signed_size.size)
+        except MissingRecordsError as error:
+            position, self._received = cursor.start_of(self.log), error.received
+            self._on_failure(str(error))
+            await self._forget_cursor(position)
         except SinkError as error:
             self.refused += isinstance(error, RefusedError)
             wait_s = min(error.wait_s, WAIT_MAX_S)
@@ -192,10 +219,17 @@ class LogShipper:
         return True
 
     def _report_pruned(self, batch: Batch) -> Cursor:
-        if batch.skipped:
-            self.dropped += batch.skipped
-            self._report(SKIPPED, self.log, {"records": batch.skipped, "to": batch.before.seq})
+        lost = min(batch.skipped, batch.before.seq - self._received)
+        if lost > 0:
+            self.dropped += lost
+            self._report(SKIPPED, self.log, {"records": lost, "to": batch.before.seq})
         return batch.before
+
+    async def _forget_cursor(self, start: Cursor) -> None:
+        """Store the start at once, because the stored cursor lets the sidecar prune records."""
+        self.cursor = start
+        with suppress(OSError):  # the next acknowledged batch stores a cursor again
+            await self._store_cursor(start, is_complete=True)
 
     def _on_acknowledged(self, batch: Batch) -> None:
         self.records += len(batch.entries)
@@ -216,7 +250,12 @@ class LogShipper:
         (random_byte,) = self._draw(1)
         pause_s = self._pause_s * (256 + random_byte) / 512
         self._pause_s = min(2 * self._pause_s, PAUSE_MAX_S)
-        await asyncio.sleep(max(pause_s, wait_s))
+        if self._is_ending.is_set():
+            await asyncio.sleep(max(LAST_PAUSE_S, wait_s))
+            return
+        with suppress(TimeoutError):
+            async with asyncio.timeout(max(pause_s, wait_s)):
+                await self._is_ending.wait()
 
     async def _store_cursor(self, position: Cursor, *, is_complete: bool) -> None:
         boot = self._clock().boot

@@ -29,6 +29,7 @@ class Sink:
         self, settings: sections.Sink, exporter: Exporter, shippers: Sequence[LogShipper]
     ) -> None:
         self.name: Final = settings.name
+        self.kind: Final = settings.kind
         self.shippers: Final = shippers
         self.exporter: Final = exporter
         self.behind = False

@@ -9,6 +9,7 @@ a required sink is therefore decided before the first request, and a restart doe
 """
 
 import asyncio
+import os
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -30,6 +31,7 @@ from sidecar.core.envelope import PublicKey
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
 from sidecar.installation import install_command
+from sidecar.processes.parts import audit_log
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.randomness import fresh_bytes
 from sidecar.telemetry import logs
@@ -40,6 +42,7 @@ BEHIND: Final = Hold(Reason.AUDIT_BACKPRESSURE, HoldKind.PASSING)
 READ_PERIOD_MAX_S = 0.25
 CHECK_PERIOD_S = 0.1
 FINISH_S = 2.0  # longest wait for the last records when the sidecar ends
+FINISH_LOG_STORE_S = 10.0  # a log store may have the only copy after the pod has gone
 
 T = TypeVar("T")
 
@@ -131,14 +134,26 @@ class Sinks:
             self._gate.lift_hold(BEHIND.reason, HOLD_OWNER)
 
     async def finish(self) -> None:
-        """Wait up to `FINISH_S` until all signed records are sent. `run` must still be running."""
+        """Wait a short time until all signed records are sent. `run` must still be running."""
         if not self.sinks:
             return
         with suppress(TimeoutError):
             async with asyncio.timeout(FINISH_S):
                 await self._read_signed_sizes()
-                pumps = [pump for sink in self.sinks for pump in sink.shippers if not pump.problem]
-                await asyncio.gather(*(pump.is_idle.wait() for pump in pumps))
+        await asyncio.gather(*(self._finish_sink(sink) for sink in self.sinks))
+
+    async def _finish_sink(self, sink: Sink) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(
+                FINISH_LOG_STORE_S if sink.kind == "log-store" else FINISH_S
+            ):
+                await asyncio.gather(*(pump.finish() for pump in sink.shippers))
+        for pump in sink.shippers:
+            if pump.unsent > 0:
+                self._log.error(
+                    logs.SINK, sink=sink.name, what="unsent", log=pump.log, records=pump.unsent,
+                    why=pump.problem or "the time for the last records has run out",
+                )  # fmt: skip
 
     async def close(self) -> None:
         """Store the cursors and close the connections. Call it after `run` has ended."""
@@ -242,6 +257,12 @@ def _make_exporter(
             from sidecar.audit.sinks.stdout import StandardOutput  # noqa: PLC0415
 
             return StandardOutput(thread)
+        case "log-store":
+            from sidecar.audit.sinks.log_store import LogStorePost, pod_name  # noqa: PLC0415
+
+            key = audit_log.instance_key(config.state_dir)
+            pod = pod_name(os.environ)
+            return LogStorePost(settings, config.service, pod, key, log_folders, thread)
 
 
 def _make_report(name: str, log: Log) -> Callable[[str, str, dict[str, object]], None]:

@@ -204,11 +204,12 @@ async def test_pauses_double_up_to_a_limit_and_are_randomized(
 ) -> None:
     slept: list[float] = []
 
-    async def sleep(pause_s: float) -> None:
+    def timeout(pause_s: float) -> asyncio.Timeout:
         slept.append(pause_s)
+        return asyncio.timeout_at(0)
 
     rig = ShipperRig(folder, exporter, clock)
-    monkeypatch.setattr(asyncio, "sleep", sleep)
+    monkeypatch.setattr(asyncio, "timeout", timeout)
     for drawn in (b"\0", b"\xff", b"\0", b"\xff", b"\0"):
         rig.shipper._draw = lambda _, drawn=drawn: drawn  # type: ignore[misc]
         await rig.shipper._pause(0)
