@@ -16,6 +16,7 @@ from sidecar.audit.read.verifier import VerificationReport
 from sidecar.cli.audit.lineage import lineage
 from sidecar.cli.audit.prune import prune
 from sidecar.cli.audit.query import query, stats
+from sidecar.cli.audit.stored_logs import list_logs, pack
 from sidecar.cli.options import witness_options
 from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
 from sidecar.cli.options.journal_options import (
@@ -60,6 +61,8 @@ audit.add_command(query)
 audit.add_command(stats)
 audit.add_command(lineage)
 audit.add_command(prune)
+audit.add_command(list_logs)
+audit.add_command(pack)
 audit.add_command(witness_options.tlog_policy_command)
 audit.add_command(get, "prove")  # the same as `epochgate proof get`
 

@@ -11,7 +11,7 @@
 import os
 import sys
 from collections.abc import Iterable, Sequence
-from typing import IO, TYPE_CHECKING
+from typing import IO, TYPE_CHECKING, BinaryIO
 
 import click
 
@@ -89,6 +89,18 @@ def print_document(content: str | bytes, *, err: bool = False) -> None:
     elif isinstance(content, str):
         content = content.encode(errors="surrogateescape")  # click would change text in a pipe
     click.echo(content, nl=False, err=err)
+
+
+def binary_output(what: str) -> BinaryIO:
+    """Return standard output for data that is no text, such as an archive.
+
+    Raises:
+        click.UsageError: standard output is a terminal, which would interpret the data.
+    """
+    if sys.stdout.isatty():
+        advice = "redirect it to a file, and use `kubectl exec` without -t"
+        raise click.UsageError(f"{what} is not written to a terminal; {advice}")
+    return sys.stdout.buffer
 
 
 def print_json(value: object) -> None:

@@ -1,0 +1,239 @@
+"""Keeps the copies of all logs in one folder, within its budget.
+
+    logs/SERVICE/LOG/         the copy that grows
+    logs/_set-aside/LOG.N/    a copy that could not be continued, because of a gap or damage
+    scratch/                  copies that are being created or deleted
+
+A copy enters and leaves `logs` by a rename, so a crash leaves no partial one there. All methods
+block, and several threads may call them at once.
+"""
+
+import os
+import shutil
+import threading
+from collections.abc import Callable
+from itertools import count
+from pathlib import Path
+
+from sidecar import atomic_file
+from sidecar.audit.format import checkpoints
+from sidecar.audit.format.upload import Upload
+from sidecar.audit.store import retention, stored_log
+from sidecar.audit.store.retention import Deletable
+from sidecar.audit.store.stored_log import ConflictError, StoredLog
+from sidecar.config.roles.log_store import LogStoreConfig
+from sidecar.core.reason import ProtocolError
+
+LOGS, SET_ASIDE = "logs", "_set-aside"  # the name of a service cannot begin with `_`
+RESERVE_BYTES = 4 * 1024 * 1024  # stays free on the volume, because pruning writes a file too
+NEW_LOG_BYTES = 32 * 1024  # for the small files of a copy
+LOCKS = 64
+
+Report = Callable[[str, dict[str, object]], None]  # what has happened, and the details
+
+
+class GapError(Exception):
+    """Records before a request are missing, and the sidecar may still have them."""
+
+    def __init__(self, size: int, first: int) -> None:
+        super().__init__(f"the store has {size} records, but the request begins at record {first}")
+        self.size = size
+
+
+class FullError(Exception):
+    """The budget or the volume has no room for a request."""
+
+
+class Store:
+    """The copies of all logs.
+
+    Args:
+        config: Folder, retention and budget.
+        report: Is told about new, deleted and set-aside copies, in any thread.
+
+    Attributes:
+        used_bytes: Space that the copies take.
+        logs: Number of copies.
+        records: Number of records that this process has stored.
+        deleted_bytes: Space that this process has freed.
+        set_aside: Number of copies that this process could not continue.
+
+    Raises:
+        OSError: the folder cannot be used.
+    """
+
+    def __init__(self, config: LogStoreConfig, report: Report) -> None:
+        self.folder = config.state_dir / LOGS
+        self.used_bytes = self.logs = self.records = self.deleted_bytes = self.set_aside = 0
+        self._config = config
+        self._report = report
+        self._scratch = config.state_dir / "scratch"
+        self._open: dict[Path, StoredLog] = {}
+        self._locks = [threading.Lock() for _ in range(LOCKS)]
+        self._counting = threading.Lock()
+        shutil.rmtree(self._scratch, ignore_errors=True)
+        for folder in (self.folder, self._scratch):
+            _make_folder(folder)
+        self._measure()
+
+    @property
+    def free_bytes(self) -> int:
+        """Return how much more the budget and the volume can take."""
+        volume = os.statvfs(self.folder)
+        free = volume.f_bavail * volume.f_frsize - RESERVE_BYTES
+        budget = self._config.disk_budget_bytes
+        return max(0, min(free, budget - self.used_bytes) if budget else free)
+
+    def add(self, sent: Upload, body: bytes) -> int:
+        """Store the records of a request durably, and return how many records the log now has.
+
+        Args:
+            sent: The verified request.
+            body: Its bytes, which are kept as evidence after a conflict.
+
+        Raises:
+            GapError, ConflictError, FullError, ProtocolError: no record was stored.
+            OSError: the disk failed.
+        """
+        folder = self.folder / sent.header.service / sent.name
+        with self._lock(folder):
+            if self.free_bytes < len(body) + NEW_LOG_BYTES:
+                raise FullError(f"{self.folder} has no space left")
+            try:
+                copy = self._continuable_copy(folder, sent)
+                try:
+                    added = copy.append(sent)
+                except ConflictError:
+                    copy.keep_conflict(body)
+                    raise
+            except OSError:
+                self._open.pop(folder, None)
+                raise
+            with self._counting:
+                self.records += added
+                self.used_bytes += sum(len(line) + 1 for line in sent.lines[::-1][:added])
+            return copy.size
+
+    def _lock(self, folder: Path) -> threading.Lock:
+        return self._locks[hash(folder.name) % LOCKS]
+
+    def _continuable_copy(self, folder: Path, sent: Upload) -> StoredLog:
+        """Return the copy that a request continues; start a new one if that is the only way."""
+        copy = self._open.get(folder) or self._load(folder, sent)
+        if copy is not None and copy.key != sent.key:
+            raise ConflictError(f"{folder} contains the log of another key or domain")
+        size, first = 0 if copy is None else copy.size, sent.first
+        if copy is not None and first.seq <= size:
+            return copy
+        start = sent.start.boundary
+        if (first.seq, first.prev) != (start.size, start.prev):
+            raise GapError(size, first.seq)
+        if copy is not None:
+            why = f"the sidecar has deleted records {size} to {first.seq - 1} without sending them"
+            self._put_aside(folder, why)
+        return self._create(folder, sent)
+
+    def _load(self, folder: Path, sent: Upload) -> StoredLog | None:
+        if not folder.exists():
+            return None
+        try:
+            self._open[folder] = StoredLog(folder, checkpoints.read_vkey(folder) or sent.key)
+        except ProtocolError as error:
+            self._put_aside(folder, f"the copy is damaged: {error.detail}")
+        return self._open.get(folder)
+
+    def _create(self, folder: Path, sent: Upload) -> StoredLog:
+        draft = self._scratch / sent.name
+        shutil.rmtree(draft, ignore_errors=True)
+        _make_folder(draft)
+        stored_log.create(draft, sent)
+        _move(draft, folder)
+        with self._counting:
+            self.logs += 1
+            self.used_bytes += NEW_LOG_BYTES
+        details = {"pod": sent.header.pod, "first_record": sent.first.seq}
+        self._report("new log", {"folder": str(folder), **details})
+        self._open[folder] = StoredLog(folder, sent.key)
+        return self._open[folder]
+
+    def _put_aside(self, folder: Path, why: str) -> None:
+        places = (self.folder / SET_ASIDE / f"{folder.name}.{number}" for number in count(1))
+        place = next(place for place in places if not place.exists())
+        self._open.pop(folder, None)
+        _move(folder, place)
+        with self._counting:
+            self.set_aside += 1
+        self._report("set aside", {"folder": str(folder), "moved_to": str(place), "why": why})
+
+    def delete_old(self, now_ms: int) -> None:
+        """Delete what is older than the retention, and measure the rest.
+
+        Args:
+            now_ms: Wall clock; ms since 1970.
+
+        Raises:
+            OSError: the folder of the store cannot be read.
+        """
+        config, found = self._config, list[Deletable]()
+        for folder in self._measure():
+            self._try(folder, lambda folder: found.extend(retention.find(folder)))
+        for old in sorted(found, key=lambda one: one.written_ms):
+            age_ms = now_ms - old.written_ms
+            if 0 < config.retention_ms < age_ms:
+                self._delete(old, "retention")
+            elif 0 < config.min_retention_ms < age_ms and 3 * self.free_bytes < self.used_bytes:
+                self._delete(old, "space")
+            else:
+                break
+
+    def _delete(self, old: Deletable, cause: str) -> None:
+        def delete(folder: Path) -> None:
+            freed = retention.disk_bytes(folder)
+            if old.start_file is not None:
+                retention.prune_at(old.start_file)
+                freed -= retention.disk_bytes(folder)
+            elif retention.last_written_ms(folder) == old.written_ms:
+                self._open.pop(folder, None)
+                shutil.rmtree(folder.rename(self._scratch / f"_{folder.name}"))
+            else:
+                return  # records have just arrived
+            with self._counting:
+                self.logs -= old.start_file is None
+                self.used_bytes -= freed
+                self.deleted_bytes += freed
+            what = "deleted" if old.start_file is None else "pruned"
+            self._report(what, {"folder": str(folder), "cause": cause, "bytes": freed})
+
+        self._try(old.folder, delete)
+
+    def _try(self, folder: Path, work: Callable[[Path], None]) -> None:
+        """Work on one copy. An error is reported, and does not keep the others from their turn."""
+        with self._lock(folder):
+            try:
+                if folder.exists():
+                    work(folder)
+            except (OSError, ProtocolError) as error:
+                self._report(
+                    "cannot be read or deleted", {"folder": str(folder), "why": str(error)}
+                )
+
+    def _measure(self) -> list[Path]:
+        """Count the space of all copies, and return their folders."""
+        folders, sizes = [path for path in self.folder.glob("*/*") if path.is_dir()], list[int]()
+        for folder in folders:
+            self._try(folder, lambda folder: sizes.append(retention.disk_bytes(folder)))
+        with self._counting:
+            self.logs, self.used_bytes = len(sizes), sum(sizes)
+        return folders
+
+
+def _make_folder(folder: Path) -> None:
+    folder.mkdir(mode=0o750, exist_ok=True)
+    atomic_file.sync_folder(folder.parent)
+
+
+def _move(folder: Path, place: Path) -> None:
+    _make_folder(place.parent)
+    folder.rename(place)
+    atomic_file.sync_folder(place.parent)
+    atomic_file.sync_folder(folder.parent)

@@ -1,0 +1,116 @@
+"""`epochgate audit list` and `pack`: find logs in a log store, and fetch one."""
+
+import io
+import re
+import tarfile
+from pathlib import Path
+
+import click
+
+from sidecar.audit.format import checkpoints, log_start, segments
+from sidecar.audit.read import journal_set
+from sidecar.audit.store import listing, stored_log
+from sidecar.audit.store.listing import Summary
+from sidecar.cli.audit.query import TIME
+from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
+from sidecar.cli.options.journal_options import MB, format_time
+from sidecar.cli.output import console
+from sidecar.cli.output.console import BAD_DATA, CliError
+from sidecar.core.reason import ProtocolError
+
+# They are read before the segments, so that the segments contain every record that they name.
+_SMALL_FILES = (
+    log_start.BASE, checkpoints.COSIGNED, checkpoints.CHECKPOINT, checkpoints.VKEY,
+    stored_log.SOURCE, stored_log.CONFLICT,
+)  # fmt: skip
+
+
+@click.command("list", epilog="\b\nExample:\n  epochgate audit list AUDIT_FOLDER --since 2d")
+@click.argument("folder", type=EXISTING_FOLDER)
+@click.option("--service", help="Only the logs of this service.")
+@click.option("--pod", help="Only the logs of pods whose namespace/name contains this text.")
+@click.option("--since", type=TIME,
+              help="Only logs with records since this time, such as 15m (15 minutes ago) or "
+                   "2026-11-26T05:00:00Z.")  # fmt: skip
+@click.option("--until", type=TIME, help="Only logs with records before this time.")
+@output_option
+def list_logs(
+    folder: Path, *, service: str | None, pod: str | None, since: int | None, until: int | None,
+    output: str,
+) -> None:  # fmt: skip
+    """List the audit logs below FOLDER, such as the folder of a log store, oldest first.
+
+    For each log, the command prints its service and pod, the period that it covers, and the folder
+    that the other commands take. A log has the state `ended` if its sidecar has stopped in the
+    normal way, and `open` if the sidecar still runs or was killed. The logs are not verified.
+    """
+    logs = [
+        log
+        for log in listing.find(folder)
+        if service in (None, log.service)
+        and (pod or "") in (log.pod or "")
+        and (since is None or log.last_ms is None or log.last_ms >= since)
+        and (until is None or log.first_ms is None or log.first_ms < until)
+    ]
+    logs.sort(key=lambda log: log.first_ms or 0)
+    if output == "json":
+        console.print_json({"logs": [_log_json(log) for log in logs]})
+    elif logs:
+        headers = ["service", "pod", "from", "to", "records", "size", "state", "folder"]
+        console.table(headers, [_row(log) for log in logs])
+    else:
+        console.print_text(f"no matching audit log below {folder}", err=True)
+
+
+def _log_json(log: Summary) -> dict[str, object]:
+    return {
+        "service": log.service, "pod": log.pod, "first_ms": log.first_ms, "last_ms": log.last_ms,
+        "records": log.records, "bytes": log.size_bytes, "state": log.state,
+        "folder": str(log.folder),
+    }  # fmt: skip
+
+
+def _row(log: Summary) -> list[object]:
+    period = [ms and re.sub(r"\.\d+", "", format_time(ms)) for ms in (log.first_ms, log.last_ms)]
+    size = f"{log.size_bytes / MB:,.1f} MB"
+    return [log.service, log.pod, *period, log.records, size, ",".join(log.state), log.folder]
+
+
+@click.command(epilog="\b\nExample:\n  epochgate audit pack AUDIT_FOLDER > audit.tar")
+@click.argument("folder", type=EXISTING_FOLDER)
+def pack(folder: Path) -> None:
+    """Write the audit logs in FOLDER to standard output as a tar archive.
+
+    Use it to fetch logs from a container. The unpacked copy can be verified even if the log grew
+    while it was read, which is not so for a copy made with tar or `kubectl cp`.
+    """
+    folder = folder.resolve()
+    try:
+        logs = [log for log in journal_set.find(folder) if segments.find(log)]
+        if not logs:
+            raise CliError(f"{folder} contains no audit log; see: epochgate audit list", BAD_DATA)
+        with tarfile.open(fileobj=console.binary_output("the archive"), mode="w|") as archive:
+            for log in logs:
+                _add_log(archive, log, log.relative_to(folder.parent))
+    except ProtocolError as error:
+        raise CliError(
+            f"not packed: {folder}: {error.detail}; copy it with tar", BAD_DATA
+        ) from None
+
+
+def _add_log(archive: tarfile.TarFile, log: Path, name: Path) -> None:
+    for path in (log / file for file in _SMALL_FILES):
+        if path.exists():
+            content = path.read_bytes()
+            archive.addfile(_entry(name, path, len(content)), io.BytesIO(content))
+    # From the newest to the oldest: a segment is complete as soon as the next one has a record.
+    sizes = {path: path.stat().st_size for path in reversed(segments.find(log))}
+    for path in sorted(sizes):
+        with path.open("rb") as file:
+            archive.addfile(_entry(name, path, sizes[path]), file)
+
+
+def _entry(folder: Path, path: Path, size: int) -> tarfile.TarInfo:
+    entry = tarfile.TarInfo(str(folder / path.name))
+    entry.size, entry.mode, entry.mtime = size, segments.FILE_MODE, int(path.stat().st_mtime)
+    return entry

@@ -1,0 +1,118 @@
+"""Runs a log store: receives the audit logs of sidecars, and deletes old ones."""
+
+import asyncio
+import os
+import sys
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+from aiohttp import web
+
+from sidecar import __version__, clock, credentials
+from sidecar.audit.store.receiver import PATH, Receiver
+from sidecar.audit.store.store import Report, Store
+from sidecar.audit.write import journal_folder
+from sidecar.config import read
+from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.roles.log_store import LogStoreConfig
+from sidecar.processes import state_folder
+from sidecar.processes.parts.ports import listen
+from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
+from sidecar.processes.start import finish_start
+from sidecar.processes.start_error import StartError, system_message
+from sidecar.processes.system.signals import Shutdown
+from sidecar.telemetry import logs, status_port
+from sidecar.telemetry.logs import Log
+
+DELETE_PERIOD_S = 60.0
+_EXPECTED = ("new log", "deleted", "pruned")
+
+
+async def run_log_store(path: Path) -> None:
+    """Run one log store until SIGTERM.
+
+    Args:
+        path: Path of the configuration.
+
+    Raises:
+        ConfigError, StartError: the process cannot start.
+    """
+    loaded = read.read_log_store(path, os.environ)
+    config = loaded.config
+    token = _Token(config)
+    state_folder.prepare(config.state_dir)
+    log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
+    log.info(logs.STARTED, version=__version__, role="log-store")
+    for problem in loaded.warnings:
+        log.warning(logs.SETTING_IGNORED, problem=str(problem))
+    async with AsyncExitStack() as opened:
+        store = _open_store(config, _make_report(log), opened)
+        receiver = Receiver(store, lambda: token.text, _make_report(log))
+        opened.callback(receiver.close)
+        shutdown = finish_start(log)
+        runner = await listen(_make_app(store, receiver, shutdown), config.public, log, "public")
+        opened.push_async_callback(runner.cleanup)
+        async with asyncio.TaskGroup() as tasks:
+            deleting = tasks.create_task(_delete_periodically(store, log))
+            await shutdown.requested.wait()
+            deleting.cancel()
+    log.info(logs.STOPPED)
+
+
+class _Token:
+    """The token that senders need. It follows the changes of its file."""
+
+    def __init__(self, config: LogStoreConfig) -> None:
+        try:
+            self.text = config.token_file.load()
+        except ValueError as error:
+            raise ConfigError([Problem("spec.tokenFile", str(error), "")]) from None
+        self._credential = credentials.shared(config.token_file)
+        self._credential.subscribe(self._use)
+
+    def _use(self, text: str) -> None:
+        self.text = text
+
+
+def _open_store(config: LogStoreConfig, report: Report, opened: AsyncExitStack) -> Store:
+    try:
+        opened.callback(os.close, journal_folder.lock(config.state_dir))
+        return Store(config, report)
+    except BlockingIOError:
+        details = "another process uses it; run only one log store for each volume"
+    except OSError as error:
+        details = f"{system_message(error)}; check the volume of spec.state.dir"
+    raise StartError(f"log store: {config.state_dir}: {details}")
+
+
+def _make_app(store: Store, receiver: Receiver, shutdown: Shutdown) -> web.Application:
+    def state() -> dict[str, object]:
+        space = {"used_bytes": store.used_bytes, "free_bytes": store.free_bytes}
+        return {"role": "log-store", "logs": store.logs, **space, "refused": receiver.refused}
+
+    # A full store stays ready, so that its senders learn why their records are refused.
+    app = status_port.build(
+        not_ready=lambda: None,
+        state=state,
+        metrics=LogStoreMetrics(store, receiver.refused).render,
+        draining=shutdown.requested.is_set,
+    )
+    app.router.add_post(PATH, receiver.receive)
+    return app
+
+
+def _make_report(log: Log) -> Report:
+    def report(what: str, fields: dict[str, object]) -> None:
+        log_line = log.info if what in _EXPECTED else log.warning
+        log_line(logs.LOG_STORE, what=what, **fields)
+
+    return report
+
+
+async def _delete_periodically(store: Store, log: Log) -> None:
+    while True:
+        try:
+            await asyncio.to_thread(store.delete_old, clock.now().wall)
+        except OSError as error:
+            log.complain("log store", store.folder, error)
+        await asyncio.sleep(DELETE_PERIOD_S)
