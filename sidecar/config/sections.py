@@ -55,6 +55,7 @@ class PeerAddress:
         ca_file: Certificates to trust for this peer, or None for those of the system.
         cert_file: Client certificate with its chain, or None.
         key_file: Private key of the client certificate, or None if `cert_file` contains it.
+        forwarded_port: Port of 127.0.0.1 that a command has forwarded to the peer, or None.
     """
 
     id: str
@@ -68,6 +69,7 @@ class PeerAddress:
     cert_file: Path | None = None
     key_file: Path | None = None
     password_file: Path | None = None
+    forwarded_port: int | None = field(default=None, repr=False)
 
     @property
     def secret_file(self) -> SecretFile | None:
