@@ -12,6 +12,12 @@
   "peers" (include "epochgate.peers" (dict "root" . "user" .Values.peers.writerUser "folder" "/etc/epochgate/redis" "file" "writer") | fromJsonArray)
   "listen" (dict "status" "0.0.0.0:17012" "public" "0.0.0.0:17013")
 }}
+{{- $forCommands := dict
+  "trust" (dict "file" "trust.json")
+  "state" (dict "dir" "state")
+  "keys" (dict "beat" "keys/beat-1.key")
+  "peers" (include "epochgate.peers" (dict "root" . "user" .Values.peers.writerUser "folder" "." "file" "writer") | fromJsonArray)
+}}
 {{- $config := dict "apiVersion" "epochgate.io/v1alpha1" "kind" "AuthorityConfig" "metadata" (dict "name" "epochgate") "spec" (mergeOverwrite $spec (deepCopy $values.config)) | toYaml -}}
 apiVersion: v1
 kind: ConfigMap
@@ -21,6 +27,8 @@ metadata:
   labels: {{- include "epochgate.labels" "epochgate-authority" | nindent 4 }}
 data:
   authority.yaml: | {{- $config | nindent 4 }}
+  # For commands such as `epochgate epoch issue`. The notes of the release save it beside trust.json.
+  commands.yaml: | {{- dict "apiVersion" "epochgate.io/v1alpha1" "kind" "AuthorityConfig" "spec" $forCommands | toYaml | nindent 4 }}
   copy-keys.sh: | {{- .Files.Get "files/copy-keys.sh" | trim | nindent 4 }}
 {{- range $number := untilStep 1 (add1 $values.count | int) 1 }}
 {{- $name := printf "epochgate-authority-%d" $number }}

@@ -22,6 +22,14 @@ data:
 {{- range $namespace := .Values.namespaces }}
 {{- if not (has $namespace $cluster.missingNamespaces) }}
 {{- $objects := $policies }}
+{{- /* NetworkPolicies add up, so ours would let in the clients that existing ones keep out. */}}
+{{- if and $policies (not $.Values.networkPolicy.clients) (not (lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace "epochgate-gated")) }}
+  {{- range (lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace "").items }}
+    {{- if has "Ingress" .spec.policyTypes }}
+      {{- fail (printf "namespaces: %s already has the NetworkPolicy %s, and that of the chart would open gated pods to everybody. Name the clients in networkPolicy.clients, or set networkPolicy.enabled=false" $namespace .metadata.name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- /* While a source is missing, the copy stays as it is, so that new pods can still start. */}}
 {{- $copy := lookup "v1" "Secret" $namespace "epochgate-credentials" }}
 {{- if hasKey $cluster "credentials" }}
