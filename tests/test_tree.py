@@ -58,6 +58,7 @@ BANNED_MODULES = {"utils", "util", "helpers", "helper", "common", "manager", "ba
 TESTED_ELSEWHERE = {
     "sidecar/cli/conformance/commands.py": "tests/conformance/test_against.py, as a command",
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
+    "sidecar/cli/cluster": "tests/kubernetes/test_cluster_commands.py, as a command",
     "sidecar/cli/check": "tests/cli/check/test_commands.py, through the list of checks",
     "sidecar/authority/signing/service_entries.py": "tests/cli/epoch/test_entries.py",
     "sidecar/cli/epoch": "tests/cli/epoch, as a command",

@@ -14,12 +14,12 @@ import click
 
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import KUBE_CONTEXT
 
 F = TypeVar("F", bound=Callable[..., object])
 Object = dict[str, Any]
 
-TYPED_CONTEXT: Final = "epochgate.kube-context.typed"  # keys in the `meta` of click
-SAVED_CONTEXT: Final = "epochgate.kube-context.saved"
+TYPED_CONTEXT: Final = "epochgate.kube_context_option"  # key in `click.Context.meta`
 TIMEOUT_S: Final = 120
 _FIELD_MANAGER: Final = "epochgate"
 _CONTEXT_OPTIONS: Final = {"kubectl": "--context", "helm": "--kube-context"}
@@ -47,7 +47,7 @@ def chosen_context() -> str | None:
     """Return the cluster that the user has named; None stands for the current one of kubectl."""
     running = click.get_current_context(silent=True)
     meta = {} if running is None else running.meta
-    return meta.get(TYPED_CONTEXT) or meta.get(SAVED_CONTEXT)
+    return meta.get(TYPED_CONTEXT) or meta.get(KUBE_CONTEXT)
 
 
 def command_line(program: str, *arguments: str) -> list[str]:

@@ -29,6 +29,10 @@ INTERRUPTED = 130  # 128 + SIGINT, as shells report it
 COMMANDS: dict[str, tuple[str, str]] = {
     "up": ("sidecar.cli.up.commands:up", "Put a gate in front of a service on this machine."),
     "init": ("sidecar.cli.init.commands:init", "Create the keys and files of a deployment."),
+    "cluster": (
+        "sidecar.cli.cluster.commands:cluster",
+        "Install Epochgate in a Kubernetes cluster.",
+    ),
     "check": ("sidecar.cli.check.commands:check", "Check whether a deployment works."),
     "bench": ("sidecar.cli.bench.commands:bench", "Measure what the gate adds on your server."),
     "demo": (

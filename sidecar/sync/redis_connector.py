@@ -123,7 +123,7 @@ class Attempt:
         peer = self._address
         self._stage = Stage.TCP
         async with asyncio.timeout(self._tcp_s):
-            sock = await redis_connection.connect_socket(address, peer.port)
+            sock = await redis_connection.connect_socket(address, peer.forwarded_port or peer.port)
         async with asyncio.timeout(self._login_s):
             self._stage = Stage.LOGIN if access.tls is None else Stage.TLS
             connection = await redis_connection.open_connection(sock, access.tls, peer.host)
@@ -190,7 +190,8 @@ class Connector:
     ) -> None:
         self._address, self._timeout_ms = address, timeout_ms
         self._login = Login(address)
-        self._resolver = resolver or Resolver(address.host, address.port)
+        host = "127.0.0.1" if address.forwarded_port else address.host
+        self._resolver = resolver or Resolver(host, address.port)
         self._jitter = jitter
         self._attempt: Attempt | Recovery = self._new_attempt()
         self._task: asyncio.Task[Connection | PeerError] | None = None

@@ -15,7 +15,12 @@ from click.core import ParameterSource
 from sidecar.cli.context import folder
 from sidecar.cli.context.folder import SigningRole
 from sidecar.cli.output import console
-from sidecar.cli.output.next_command import CONTEXT_DOMAIN, CONTEXT_KEYS, CONTEXT_OPTION
+from sidecar.cli.output.next_command import (
+    CONTEXT_DOMAIN,
+    CONTEXT_KEYS,
+    CONTEXT_OPTION,
+    KUBE_CONTEXT,
+)
 
 if TYPE_CHECKING:
     from sidecar.cli.context.values import Values
@@ -178,7 +183,9 @@ def _read_values(root: click.Context, needed: Sequence[Default]) -> dict[str, ob
         return {}
     from sidecar.cli.context.values import Values  # noqa: PLC0415, it takes long to import
 
-    values = Values(folder.read(found))
+    context = folder.read(found)
+    values = Values(context)
+    root.meta[KUBE_CONTEXT] = context.settings.kube_context
     console.print_text(f"context: {found}", err=True)
     root.meta[CONTEXT_DOMAIN] = lambda: values.domain
     root.meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))

@@ -14,7 +14,7 @@ from typing import Literal
 import msgspec
 import yaml
 
-from sidecar import saved_text
+from sidecar import atomic_file, saved_text
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 
@@ -33,12 +33,14 @@ class Settings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         sidecar: Configuration of the sidecar on this machine.
         keys: Folder that is searched for key files, with all folders below it.
         signers: Role -> key files or `exec:COMMAND`, used instead of the files in `keys`.
+        kube_context: Name of the cluster in the configuration of kubectl.
     """
 
     authority: str
     sidecar: str | None = None
     keys: str | None = None
     signers: dict[SigningRole, tuple[str, ...]] = {}
+    kube_context: str | None = msgspec.field(default=None, name="kubeContext")
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +102,7 @@ def read(folder: Path) -> Context:
     except (FileNotFoundError, NotADirectoryError):
         problem = "does not exist; `epochgate up` and `epochgate init` create a context"
     except (ValueError, yaml.YAMLError, msgspec.ValidationError) as error:
-        keys = ", ".join(Settings.__struct_fields__)
+        keys = ", ".join(Settings.__struct_encode_fields__)
         problem = f"{' '.join(str(error).split())}; the keys of this file are {keys}"
     else:
         return Context(folder, settings)
@@ -113,8 +115,18 @@ def create(folder: Path, settings: Settings) -> None:
     require_private(folder)
     (folder / ".gitignore").write_text("*\n")
     if not (folder / FILE).exists():
-        comment = "# Commands find peers and keys with this file. Paths start in its folder.\n"
-        (folder / FILE).write_text(comment + msgspec.yaml.encode(settings).decode())
+        (folder / FILE).write_text(_encode(settings))
+
+
+def save_kube_context(folder: Path, name: str) -> None:
+    """Name the cluster in a context, so that commands use it whichever is current in kubectl."""
+    settings = msgspec.structs.replace(read(folder).settings, kube_context=name)
+    atomic_file.replace(folder / FILE, _encode(settings).encode())
+
+
+def _encode(settings: Settings) -> str:
+    comment = "# Commands find peers and keys with this file. Paths start in its folder.\n"
+    return comment + msgspec.yaml.encode(settings).decode()
 
 
 def require_private(folder: Path) -> None:

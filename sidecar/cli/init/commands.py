@@ -11,7 +11,8 @@ from typing import TypeVar
 
 import click
 
-from sidecar.cli.init import compose, folder, kubernetes, local, systemd
+from sidecar.cli.cluster.release import NAMESPACE
+from sidecar.cli.init import compose, folder, helm, kubernetes, local, systemd
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import IMAGE
 from sidecar.cli.local_fleet import processes
@@ -30,6 +31,7 @@ PLATFORMS: Mapping[str, Callable[[Plan], Platform]] = {
     "systemd": systemd.platform,
     "compose": compose.platform,
     "kubernetes": kubernetes.platform,
+    "helm": helm.platform,
 }
 _PORT_MAX = 65535
 _PEERS_ADVISED = 3
@@ -40,6 +42,7 @@ Examples:
   epochgate init prod --service chat --policy vllm --for systemd \\
     --peer redis://redis-1:6379 --peer redis://redis-2:6379 --peer redis://redis-3:6379
   epochgate init cluster --domain prod --service chat --service embed --for kubernetes
+  epochgate init prod-cluster --for helm --namespace models --service chat --policy vllm
 """
 
 
@@ -59,7 +62,12 @@ Examples:
               help="Port of 127.0.0.1 on which each service listens.")  # fmt: skip
 @click.option("--for", "platform", type=click.Choice(list(PLATFORMS), case_sensitive=False),
               default="local", show_default=True,
-              help="How the processes run. With `local`, you start them in a shell.")  # fmt: skip
+              help="How the processes run. With `local`, you start them in a shell. With `helm`, a "
+                   "chart adds the gate to all pods of a namespace. With `kubernetes`, you get "
+                   "manifests that contain the gate.")  # fmt: skip
+@click.option("--namespace", "namespaces", multiple=True, metavar="NAME", show_default="models",
+              help="With --for helm, a namespace whose pods get a gate. Can be "
+                   "repeated.")  # fmt: skip
 @click.option("--listen", type=option_values.address, metavar="[HOST:]PORT",
               show_default=f"{specs.INBOUND} if its ports are free",
               help="Address on which the sidecar accepts requests. Status ports and new peers use "
@@ -67,12 +75,12 @@ Examples:
 @click.option("--region", type=option_values.name, default="default", show_default=True,
               help="Region of the sidecars. An epoch can be limited to regions.")  # fmt: skip
 @click.option("--image", default=IMAGE, show_default=True, type=option_values.image,
-              help="Container image of Epochgate, for Compose and Kubernetes.")  # fmt: skip
+              help="Container image of Epochgate, for Compose, Kubernetes and Helm.")  # fmt: skip
 @click.option("-y", "--yes", is_flag=True, help="Use the defaults instead of asking on a terminal.")
 def init(  # noqa: PLR0913, one argument for each option
     *, target: Path, domain: str | None, peers: tuple[str, ...], services: tuple[str, ...],
     policy: str | None, port: int | None, platform: str, listen: Address | None, region: str,
-    image: str, yes: bool,
+    image: str, namespaces: tuple[str, ...], yes: bool,
 ) -> None:  # fmt: skip
     """Create the keys and all files of a deployment in FOLDER, and print the next commands.
 
@@ -105,7 +113,14 @@ def init(  # noqa: PLR0913, one argument for each option
         target, domain, region, names, upstream, policy, urls, listen or specs.INBOUND, image
     )
     _check_plan(plan, platform)
-    plan = _avoid_taken_ports(plan, may_move=listen is None)
+    if platform == "helm":
+        question = "Namespaces whose pods get a gate"
+        chosen_names = _namespaces(",".join(namespaces)) or ask(question, "models", _namespaces)
+        plan = replace(plan, namespaces=chosen_names)
+    elif namespaces:
+        raise CliError("--namespace: this option needs --for helm", USAGE)
+    else:
+        plan = _avoid_taken_ports(plan, may_move=listen is None)
     chosen = PLATFORMS[platform](plan)
     _write_completely(plan, chosen)
     _print_result(plan, chosen)
@@ -127,6 +142,20 @@ def _services(text: str) -> tuple[str, ...]:
         return tuple(dict.fromkeys(map(option_values.name, text.replace(",", " ").split() or [""])))
     except click.BadParameter as error:
         raise click.BadParameter(error.message, param_hint="--service") from None
+
+
+def _namespaces(text: str) -> tuple[str, ...]:
+    names = tuple(dict.fromkeys(text.lower().replace(",", " ").split()))
+    for name in names:
+        if not re.fullmatch(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", name):
+            rule = "has at most 63 letters, digits and inner hyphens"
+            raise click.BadParameter(
+                f"a namespace {rule}, unlike {name!r}", param_hint="--namespace"
+            )
+        if name == NAMESPACE or name.startswith("kube-"):
+            message = f"the pods in {name} must start without a gate; name that of your services"
+            raise click.BadParameter(message, param_hint="--namespace")
+    return names
 
 
 def _check_empty(target: Path) -> None:

@@ -56,6 +56,9 @@ def describe_files(plan: Plan, platform: Platform) -> list[str]:
         "passwords/, peers/": "passwords, accounts and a configuration for the Redis peers",
         **platform.described,
     }
+    if platform.is_injected:
+        del rows["sidecar*.yaml"], rows["authority*.yaml"]
+        rows["authority.yaml"] = "the addresses of the peers, for your commands"
     width = max(map(len, rows))
     return [f"{name:<{width}}  {text}" for name, text in rows.items()]
 
@@ -75,6 +78,8 @@ def next_commands(plan: Plan, platform: Platform) -> list[str]:
     for url in map(units.peer_url, plan.peers):
         client = [redis_program("cli"), "-h", url.host, "-p", str(url.port), *["--tls"] * url.tls]
         lines.append(f"{shlex.join(client)} < {ACCOUNTS_FILE}")
+    if platform.is_injected:
+        return [*lines, *platform.start, "# Check everything.", "epochgate check --wait 2m"]
     return [
         *lines,
         *platform.start,
@@ -104,7 +109,14 @@ def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
             f"Run the sidecar with {role.file} on the machine of {role.spec['service']}."
             for role in plan.sidecars[1:]
         ]
-    steps.append("Add an audit sink to sidecar.yaml: sidecars delete records after `retention`.")
+    if not platform.is_injected:
+        steps.append(
+            "Add an audit sink to sidecar.yaml: sidecars delete records after `retention`."
+        )
+    elif not plan.peers:
+        steps.append(
+            "Use peers outside the cluster (--peer); the peers of the chart are for a trial."
+        )
     return steps
 
 

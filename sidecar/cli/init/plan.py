@@ -50,6 +50,7 @@ class Plan:
         peers: URLs of the user's own peers; empty if the deployment brings three.
         listen: The address for clients.
         image: The container image of Epochgate.
+        namespaces: The Kubernetes namespaces whose pods the Helm chart gives a gate.
     """
 
     folder: Path
@@ -61,6 +62,7 @@ class Plan:
     peers: tuple[str, ...]
     listen: Address
     image: str
+    namespaces: tuple[str, ...] = ()
 
     def port(self, usual: int) -> int:
         """Return a port that has its usual distance from the port for clients."""
@@ -135,6 +137,8 @@ class Platform:
         folders: Empty folders that the commands need.
         requirements: What the user has to do before the commands.
         runs_here: Whether the first sidecar runs on this machine.
+        is_injected: Whether the Helm chart configures the sidecars and their log store. The lines
+            of `start` then sign the first epoch too.
     """
 
     start: list[str]
@@ -145,3 +149,4 @@ class Platform:
     folders: list[str] = field(default_factory=list)
     requirements: list[str] = field(default_factory=list)
     runs_here: bool = True
+    is_injected: bool = False

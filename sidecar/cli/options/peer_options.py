@@ -16,6 +16,7 @@ import click
 
 from sidecar import clock, saved_text, signer
 from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
+from sidecar.cli.options import port_forward
 from sidecar.cli.options.common_options import FILE
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
@@ -47,9 +48,10 @@ class PeerTarget:
         Raises:
             CliError: too few peers answer.
         """
+        addresses = port_forward.reach(self.addresses)
 
         async def run_job() -> T:
-            peers = [Peer(address, TIMEOUT_MS) for address in self.addresses]
+            peers = [Peer(address, TIMEOUT_MS) for address in addresses]
             try:
                 return await job(peers)
             finally:

@@ -12,6 +12,8 @@ CONTEXT_KEYS = "epochgate.context_keys"
 CONTEXT_OPTION = "epochgate.context_option"
 # Key in `click.Context.meta`: a function that returns the domain of the context, or None.
 CONTEXT_DOMAIN = "epochgate.context_domain"
+# Key in `click.Context.meta`: the Kubernetes cluster that the context names, or None.
+KUBE_CONTEXT = "epochgate.kube_context"
 
 FLEET_OPTIONS = ("--config", "--trust", "--peer")
 

@@ -42,7 +42,7 @@ def test_the_configurations_are_valid_and_repeat_no_default(run, tmp_path):
         assert run(f"config check --offline {name}.yaml --strict").exit_code == 0
 
 
-@pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes"])
+@pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes", "helm"])
 def test_no_secret_is_printed_or_gets_into_git(run, tmp_path, platform):
     printed = run(f"init . --for {platform}").output
     add = "git init -q && git add -A && git diff --cached"

@@ -32,6 +32,8 @@ ROWS = {
     "init": [["new.", "--domain", TEXT], ["deployment.", "--yes"], ["new.", "--service", TEXT]],
     "bench": [["--direct", "SERVER", "--gated", "SERVER", "--model", TEXT],
               ["--config", "wrong-sidecar.yaml"]],
+    "cluster install": [[TEXT], ["deployment."]],
+    "cluster credentials": [[TEXT]],
     "examples": [[TEXT]],
     "completion": [[TEXT]],
     "demo": [["--sidecars", TEXT]],
@@ -144,8 +146,9 @@ def server():
 @pytest.fixture
 def run(hostile, server, capsys, monkeypatch, tmp_path):
     """Return a function that runs a command, and returns its output on both streams."""
-    (tmp_path / "nft").write_text(NFT)
-    (tmp_path / "nft").chmod(0o755)
+    for program in ("nft", "kubectl", "helm"):  # no test may reach a cluster of the user
+        (tmp_path / program).write_text(NFT)
+        (tmp_path / program).chmod(0o755)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
     monkeypatch.setenv("COLUMNS", "10000")  # a long cell stays on its line
 

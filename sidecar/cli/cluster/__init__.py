@@ -1,0 +1,1 @@
+"""`epochgate cluster`: install the Helm chart in a Kubernetes cluster, and add namespaces."""

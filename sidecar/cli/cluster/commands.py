@@ -1,0 +1,153 @@
+"""`epochgate cluster`: install the chart, and give a namespace what its gates need."""
+
+import json
+from pathlib import Path
+
+import click
+
+from sidecar.cli import kubectl
+from sidecar.cli.cluster import first_epoch, release, rollout
+from sidecar.cli.cluster.release import LOG_STORE_SECRET, NAMESPACE, READER_SECRET, Release
+from sidecar.cli.context import folder as context_folder
+from sidecar.cli.context.folder import Context
+from sidecar.cli.context.values import Values
+from sidecar.cli.options.common_options import DURATION, FOLDER
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import CONTEXT_DOMAIN, CONTEXT_KEYS, KUBE_CONTEXT
+from sidecar.cli.scaffold.policies import POLICY_FILE, ROUTES_FILE
+
+GROUP_EXAMPLES = """\b
+Examples:
+  epochgate cluster install prod
+  epochgate cluster credentials models
+"""
+INSTALL_EXAMPLES = """\b
+Examples:
+  epochgate cluster install prod
+  epochgate cluster install prod --kube-context production --timeout 10m
+"""
+CREDENTIALS_EXAMPLE = """\b
+Example:
+  epochgate cluster credentials models
+"""
+
+
+@click.group(epilog=GROUP_EXAMPLES)
+def cluster() -> None:
+    """Install Epochgate in a Kubernetes cluster, and add namespaces.
+
+    These commands run kubectl and Helm, which must be installed.
+    """
+
+
+@cluster.command(epilog=INSTALL_EXAMPLES)
+@click.argument("folder", type=FOLDER, default=".")
+@kubectl.kube_context_option
+@click.option("--timeout", "timeout_ms", type=DURATION, default="5m", show_default=True,
+              help="Maximum time to wait for a pod.")  # fmt: skip
+def install(folder: Path, timeout_ms: int) -> None:
+    """Install or upgrade the Helm chart with the files in FOLDER.
+
+    FOLDER is a folder of `epochgate init --for helm`, by default the current one. The command
+    creates the namespaces and Secrets that are missing, installs the chart with values.yaml, and
+    waits for its pods. If the peers have no epoch, it signs the first one. Root, epoch, halt and
+    resume keys stay on this machine.
+
+    Run the command again after you have changed values.yaml or upgraded Epochgate. It then replaces
+    authorities and peers one at a time, so the gates stay open. It never signs a later epoch.
+
+    Exit status 69: kubectl or Helm has failed. 124: a pod did not become ready in time.
+    """
+    chart = Release.read(folder)
+    context = _use_context(folder)
+    values = Values(context)
+    chart.check_values()
+    name = kubectl.chosen_context() or kubectl.run("config", "current-context").strip()
+    console.print_text(f"Installing the domain {chart.trust.domain} in the cluster {name}.")
+    chart.check_cluster()
+    if created := chart.create_namespaces():
+        console.print_text(f"Created the namespaces {', '.join(created)}.")
+    if created := chart.create_secrets():
+        console.print_text(f"Created the Secrets {', '.join(created)}.")
+    chart.install()
+    console.print_text(f"Installed the chart in the namespace {NAMESPACE}. Waiting for its pods.")
+    if context.settings.kube_context is None:
+        context_folder.save_kube_context(context.folder, name)
+    pods = rollout.Rollout(NAMESPACE, timeout_ms / 1000)
+    pods.replace_failed_pods()
+    pods.wait([rollout.PEER])
+    had_epoch = first_epoch.exists(values.authority_file)
+    if not had_epoch and not first_epoch.sign(chart, values):
+        console.print_text(
+            "", f"{folder} has too few epoch keys, so all gates deny requests. Sign the first "
+            "epoch in this folder, and then run this command again:", "",
+            f"  epochgate epoch issue --policy {POLICY_FILE} --routes {ROUTES_FILE} "
+            "--key EPOCH_KEY_1 --key EPOCH_KEY_2",
+        )  # fmt: skip
+        return
+    pods.replace_outdated_pods()
+    _print_next_steps(chart, had_epoch=had_epoch)
+
+
+def _use_context(folder: Path) -> Context:
+    found = context_folder.locate(folder)
+    assert found is not None, "a named context is returned even if it does not exist"
+    context, meta = context_folder.read(found), click.get_current_context().meta
+    values = Values(context)
+    meta[KUBE_CONTEXT] = context.settings.kube_context
+    meta[CONTEXT_DOMAIN] = lambda: values.domain
+    meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
+    return context
+
+
+def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:
+    console.print_text("", "Epochgate is running.")
+    if had_epoch and (services := first_epoch.own_policies(chart)):
+        console.print_text(
+            f"The epoch is unchanged. To change the policy of {', '.join(services)}, use "
+            "`epochgate epoch issue --for SERVICE`."
+        )
+    commands = [line for name in chart.namespaces for line in release.gate_commands(name)]
+    if commands:
+        console.print_text(
+            "Pods get the gate, or its new version, when they are created in a labelled namespace:",
+            "", *(f"  {line}" for line in commands),
+        )  # fmt: skip
+
+
+@cluster.command(epilog=CREDENTIALS_EXAMPLE)
+@click.argument("namespaces", metavar="NAMESPACE...", nargs=-1, required=True)
+@kubectl.kube_context_option
+@click.option("--release-namespace", default=NAMESPACE, show_default=True, metavar="NAME",
+              help="Namespace in which the chart is installed.")  # fmt: skip
+def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
+    """Create or renew what gated pods need in a namespace.
+
+    The command copies the peers' password and the token of the log store into the Secret
+    epochgate-credentials, and creates the NetworkPolicies. Use it for a namespace that is not in
+    the values of the chart, and after a password has changed.
+
+    Exit status 69: kubectl has failed, or the chart is not installed.
+    """
+    found = kubectl.find("configmap", "epochgate-namespace", release_namespace)
+    if found is None:
+        raise CliError(
+            f"the chart is not installed in the namespace {release_namespace}; run `epochgate "
+            "cluster install`, or name its namespace with --release-namespace",
+            console.UNAVAILABLE,
+        )
+    data = (kubectl.find("secret", READER_SECRET, release_namespace) or {}).get("data", {})
+    store = (kubectl.find("secret", LOG_STORE_SECRET, release_namespace) or {}).get("data", {})
+    data |= {"log-store": store["token"]} if "token" in store else {}
+    for namespace in namespaces:
+        objects = json.loads(found["data"]["objects.json"])["items"]
+        for one in objects:
+            one["metadata"]["namespace"] = namespace
+            if one["kind"] == "Secret":
+                one["data"] = data
+        kubectl.apply(objects)
+        names = ", ".join(f"{one['kind']} {one['metadata']['name']}" for one in objects)
+        console.print_text(f"The namespace {namespace} has: {names}.")
+    commands = [line for name in namespaces for line in release.gate_commands(name)]
+    console.print_text("To add the gate to its pods, run:", "", *(f"  {one}" for one in commands))

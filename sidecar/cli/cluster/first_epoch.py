@@ -1,0 +1,78 @@
+"""Sign the first epoch of a new installation, and the entries that its values name."""
+
+import tempfile
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import click
+
+from sidecar import clock
+from sidecar.authority.signing import peer_objects
+from sidecar.cli.cluster.release import Release
+from sidecar.cli.context.values import Values
+from sidecar.cli.epoch.commands import issue
+from sidecar.cli.options.peer_options import PeerOptions
+from sidecar.cli.output import console
+from sidecar.cli.scaffold import policies
+from sidecar.cli.scaffold.policies import POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.cli.scaffold.specs import HOST
+from sidecar.config.traffic import Address
+
+
+def exists(authority_file: Path) -> bool:
+    """Return whether the peers have an epoch."""
+    target = PeerOptions(None, authority_file, ()).resolve()
+    trust, now = target.trust, clock.now().wall
+    state = target.run(
+        lambda peers: peer_objects.read_state(peers, trust, now, trust.body.quorum.r, orders=False)
+    )
+    return state.newest is not None
+
+
+def sign(release: Release, context: Values) -> bool:
+    """Sign the epochs, and return True; return False if the folder has too few epoch keys."""
+    keys = context.keys("epoch")
+    if len(keys) < release.trust.roles.epoch.threshold:
+        return False
+    common = [f"--config={context.authority_file}", *(f"--key={key}" for key in keys), "--yes"]
+    default = _file_options(release.folder / POLICY_FILE, release.folder / ROUTES_FILE)
+    with tempfile.TemporaryDirectory() as scratch:
+        entries = list(_entries(release, Path(scratch)))
+        console.print_text("", "Signing the first epoch:")
+        _issue([*common, *default, "--reason=first epoch"])
+        for options in entries:
+            _issue([*common, *options, "--reason=policy in the values of the chart"])
+    return True
+
+
+def own_policies(release: Release) -> dict[str, dict[str, Any]]:
+    """Return the values of the services that name a policy of their own."""
+    services = release.values.get("services") or {}
+    return {name: values for name, values in services.items() if (values or {}).get("policy")}
+
+
+def _entries(release: Release, scratch: Path) -> Iterator[list[str]]:
+    for name, values in own_policies(release).items():
+        policy, routes = release.folder / values["policy"], scratch / f"{name}.{ROUTES_FILE}"
+        if shipped := READY_MADE.get(values["policy"]):
+            files = policies.files(
+                values["policy"], Address(HOST, values.get("port", shipped.port))
+            )
+            policy = scratch / f"{name}.{POLICY_FILE}"
+            policy.write_text(files[POLICY_FILE])
+            routes.write_text(files[ROUTES_FILE])
+        if values.get("routes"):
+            routes = release.folder / values["routes"]
+        yield [f"--for={name}", *_file_options(policy, routes)]
+
+
+def _file_options(policy: Path, routes: Path) -> list[str]:
+    return [f"--policy={policy}", f"--routes={routes}"]
+
+
+def _issue(arguments: Sequence[str]) -> None:
+    # Below the root, so that the commands that it prints are those that a user would type.
+    root = click.get_current_context().find_root()
+    with issue.make_context("epoch issue", list(arguments), root) as running:
+        issue.invoke(running)

@@ -1,0 +1,168 @@
+"""Create the Secrets and the Helm release for a folder of `epochgate init --for helm`."""
+
+import base64
+import shlex
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from sidecar import saved_text
+from sidecar.cli import bundled_files, kubectl
+from sidecar.cli.kubectl import Object
+from sidecar.cli.options.peer_options import load_trust
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import accounts, keys
+from sidecar.core.objects import trust as trust_object
+from sidecar.core.objects.trust import Role, TrustBody
+from sidecar.core.reason import ProtocolError
+from sidecar.randomness import fresh_bytes
+
+NAME = "epochgate"
+NAMESPACE = "epochgate-system"
+VALUES_FILE = "values.yaml"
+READER_SECRET, WRITER_SECRET = "epochgate-redis-reader", "epochgate-redis-writer"
+LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
+_TOKEN_BYTES = 32
+
+
+def gate_commands(namespace: str) -> list[str]:
+    """Return the commands that add the gate to the Deployments of a namespace."""
+    name = shlex.quote(namespace)
+    return [
+        f"kubectl label namespace {name} epochgate.io/gate=required",
+        f"kubectl --namespace {name} rollout restart deployment",
+    ]
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """The files of a deployment, and the values that the user has set in them."""
+
+    folder: Path
+    values: dict[str, Any]
+    trust: TrustBody
+
+    @classmethod
+    def read(cls, folder: Path) -> "Release":
+        """Read the values and the trust document.
+
+        Raises:
+            CliError: one of them is missing or cannot be read.
+        """
+        file = folder / VALUES_FILE
+        try:
+            values = yaml.safe_load(saved_text.decode(file.read_bytes())) or {}
+        except (FileNotFoundError, NotADirectoryError):
+            message = f"{file} does not exist; name a folder of `epochgate init FOLDER --for helm`"
+            raise CliError(message, console.USAGE) from None
+        except (ValueError, yaml.YAMLError) as error:
+            problem = " ".join(str(error).split())
+            raise CliError(f"{file}: {problem}", console.CONFIGURATION) from None
+        if not isinstance(values, dict):
+            raise CliError(f"{file}: must contain keys and values", console.CONFIGURATION)
+        return cls(folder, values, load_trust(folder / keys.TRUST_FILE).body)
+
+    @property
+    def namespaces(self) -> list[str]:
+        """The namespaces whose pods get a gate."""
+        return list(self.values.get("namespaces") or ())
+
+    def check_values(self) -> None:
+        """Let Helm check the values, before anything in the cluster is changed."""
+        self._helm("template")
+
+    def check_cluster(self) -> None:
+        """Refuse to replace another fleet, or a newer trust document, in the cluster.
+
+        Raises:
+            CliError: the cluster has one of these.
+        """
+        found = kubectl.find("configmap", "epochgate-trust", NAMESPACE) or {}
+        try:
+            text = found["data"][keys.TRUST_FILE]
+            theirs = trust_object.parse_unverified(saved_text.compact_json(text.encode()))
+        except (KeyError, ProtocolError):
+            return
+        ours, file = self.trust, self.folder / keys.TRUST_FILE
+        if theirs.domain == ours.domain and theirs.version > ours.version:
+            raise CliError(
+                f"the cluster has version {theirs.version} of the trust document, but {file} is "
+                f"version {ours.version}; replace this file by the newest version",
+                console.CONFIGURATION,
+            )
+        if theirs.domain != ours.domain or (theirs.version == ours.version and theirs != ours):
+            raise CliError(
+                f"the cluster already runs the domain {theirs.domain} with other keys than those "
+                f"in {file}; name another cluster with --kube-context, or remove that "
+                f"installation first (docs/kubernetes.md)",
+                console.CONFIGURATION,
+            )
+
+    def create_namespaces(self) -> list[str]:
+        """Create the namespaces that do not exist, and return their names."""
+        existing = {one["metadata"]["name"] for one in kubectl.list_objects("namespaces")}
+        missing = [name for name in (NAMESPACE, *self.namespaces) if name not in existing]
+        if missing:
+            kubectl.apply([_object("Namespace", name) for name in missing])
+        return missing
+
+    def create_secrets(self) -> list[str]:
+        """Create the Secrets that do not exist, and return their names.
+
+        An existing Secret stays as it is, because it may have a newer key than this folder.
+        """
+        listed = kubectl.run("get", "secrets", f"--namespace={NAMESPACE}", "--output=name").split()
+        files = {
+            READER_SECRET: {accounts.READER: accounts.password_file(accounts.READER)},
+            WRITER_SECRET: {accounts.WRITER: accounts.password_file(accounts.WRITER)},
+        }
+        count = (self.values.get("authorities") or {}).get("count", len(keys.AUTHORITIES))
+        for number in range(1, count + 1):
+            files[f"epochgate-authority-{number}"] = {
+                f"{role.value}.json": keys.key_file(role, number) for role in (Role.BEAT, Role.LOG)
+            }
+        contents = {
+            name: {key: self._read_secret(name, file) for key, file in parts.items()}
+            for name, parts in files.items()
+            if f"secret/{name}" not in listed
+        }
+        if f"secret/{LOG_STORE_SECRET}" not in listed:
+            contents[LOG_STORE_SECRET] = {"token": fresh_bytes(_TOKEN_BYTES).hex().encode()}
+        if contents:
+            kubectl.apply([_secret(name, content) for name, content in contents.items()])
+        return list(contents)
+
+    def install(self) -> None:
+        """Install or upgrade the chart."""
+        self._helm("upgrade", "--install")
+
+    def _helm(self, *command: str) -> None:
+        trust = saved_text.compact_json((self.folder / keys.TRUST_FILE).read_bytes()).decode()
+        kubectl.run(
+            *command, NAME, str(bundled_files.path("deploy/helm")), f"--namespace={NAMESPACE}",
+            "--values=-", program="helm", stdin=yaml.safe_dump(self.values | {"trust": trust}),
+        )  # fmt: skip
+
+    def _read_secret(self, name: str, file: str) -> bytes:
+        try:
+            return (self.folder / file).read_bytes()
+        except FileNotFoundError:
+            raise CliError(
+                f"the Secret {name} does not exist in the namespace {NAMESPACE}, and neither does "
+                f"its file {self.folder / file}; restore the file, or create the Secret yourself",
+                console.CONFIGURATION,
+            ) from None
+
+
+def _object(kind: str, name: str) -> Object:
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}}
+
+
+def _secret(name: str, content: dict[str, bytes]) -> Object:
+    secret = _object("Secret", name)
+    secret["metadata"]["namespace"] = NAMESPACE
+    secret["data"] = {key: base64.b64encode(value).decode() for key, value in content.items()}
+    return secret
