@@ -67,7 +67,13 @@ _GOVERNANCE = (
 )
 
 DEFAULTS: Mapping[str, Sequence[Default]] = {
-    "check": (*_PEERS, replace(_SIDECAR, option="--sidecar", unless=("--config", "--peer"))),
+    "check": (
+        replace(_AUTHORITY, unless=("--peer", "--manifests", "--cluster")),
+        _PEERS[1],
+        replace(
+            _SIDECAR, option="--sidecar", unless=("--config", "--peer", "--manifests", "--cluster")
+        ),
+    ),
     # The configuration is needed unless both addresses are given.
     "bench": (replace(_SIDECAR, unless=("--gated",)), replace(_SIDECAR, unless=("--direct",))),
     "status": (
