@@ -133,3 +133,31 @@ def test_each_pod_in_kubernetes_gets_the_files_that_it_names(run, tmp_path, peer
     assert peers or "user prod-reader" in generated["configMap", "epochgate-peer"]["users.acl"]
     for name in ("sidecar.yaml", "kubernetes/config/authority.yaml"):
         assert run(f"config check --offline {name} --trust trust.json").exit_code == 0
+
+
+@pytest.mark.parametrize(
+    ("image", "expected"),
+    [
+        ("registry:5000/gate:1.0", {"repository": "registry:5000/gate", "tag": "1.0"}),
+        ("registry:5000/gate", {"repository": "registry:5000/gate", "tag": "latest"}),
+        (f"gate:1@sha256:{'0' * 64}", {"repository": "gate", "digest": f"sha256:{'0' * 64}"}),
+    ],
+)
+def test_the_values_of_the_chart_have_the_parts_of_the_image(run, tmp_path, image, expected):
+    assert run(f"init . --for helm --namespace Models,agents --image {image}").exit_code == 0
+    values = yaml.safe_load((tmp_path / "values.yaml").read_text())
+    assert (values["image"], values["namespaces"]) == (expected, ["models", "agents"])
+
+
+@pytest.mark.parametrize(
+    ("options", "problem"),
+    [
+        ("--for helm --namespace kube-system", "must start without a gate"),
+        ("--for helm --namespace epochgate-system", "must start without a gate"),
+        ("--for helm --namespace a.b", "letters, digits and inner hyphens"),
+        ("--namespace models", "needs --for helm"),
+    ],
+)
+def test_a_namespace_that_cannot_be_gated_is_refused(run, tmp_path, options, problem):
+    assert problem in run(f"init . {options}").output
+    assert not list(tmp_path.iterdir())
