@@ -1,0 +1,106 @@
+"""`epochgate cluster` against a real API server. Without a node, no pod starts.
+
+`end_to_end/` runs the same commands to their end.
+"""
+
+import base64
+import shutil
+
+import pytest
+import yaml
+
+from sidecar.cli.output import console
+from tests.kubernetes.release import NAME, NAMESPACE
+
+AUTHORITY_SECRET = "epochgate-authority-1"
+
+
+def install(cluster, folder):
+    return cluster.run("epochgate", "cluster", "install", folder, "--timeout=1ms", check=False)
+
+
+def init(cluster, folder):
+    cluster.run("epochgate", "init", folder, "--domain=prod", "--for=helm", "--namespace=shop")
+    return folder
+
+
+def data(api, name, namespace=NAMESPACE):
+    found = api.get("Secret", name, namespace)["data"]
+    return {key: base64.b64decode(value).decode() for key, value in found.items()}
+
+
+@pytest.fixture(scope="module")
+def installed(cluster, release, tmp_path_factory):
+    """The folder of an installation, and the result of the command."""
+    release.uninstall()
+    folder = init(cluster, tmp_path_factory.mktemp("prod"))
+    yield folder, install(cluster, folder)
+    cluster.helm("uninstall", NAME, "--namespace", NAMESPACE, "--ignore-not-found")
+    cluster.kubectl("delete", "secrets", "--all", "--namespace", NAMESPACE)
+    cluster.wait_for_policies()
+
+
+def test_pods_that_do_not_start_are_named_with_the_next_step(installed):
+    _, done = installed
+    assert done.returncode == console.TIMED_OUT, done.stderr
+    assert "epochgate-peer-1: " in done.stderr
+    assert "describe pods" in done.stderr
+
+
+def test_the_cluster_gets_only_the_keys_of_the_authorities(installed, cluster, api):
+    folder, _ = installed
+    stored = cluster.kubectl("get", "secrets,configmaps", "--all-namespaces", "-o", "json").stdout
+    for file in (folder / "keys").rglob("*.key"):
+        is_stored = base64.b64encode(file.read_bytes()).decode() in stored
+        assert is_stored == file.parent.name.startswith("authority-"), file
+    credentials = data(api, "epochgate-credentials", "shop")
+    assert credentials["reader"] == (folder / "passwords/reader").read_text()
+    context = yaml.safe_load((folder / ".epochgate/context.yaml").read_text())
+    assert context["kubeContext"] == cluster.kubectl("config", "current-context").stdout.strip()
+
+
+def test_a_second_installation_keeps_a_key_that_was_rotated_in_the_cluster(installed, cluster, api):
+    folder, _ = installed
+    rotated = {"stringData": {"beat.json": "newer"}}
+    api.patch("Secret", AUTHORITY_SECRET, rotated, NAMESPACE)
+    token = data(api, "epochgate-log-store")
+    assert install(cluster, folder).returncode == console.TIMED_OUT
+    assert data(api, AUTHORITY_SECRET)["beat.json"] == "newer"
+    assert data(api, "epochgate-log-store") == token
+
+
+def test_another_fleet_of_the_same_name_does_not_replace_it(installed, cluster, api, tmp_path):
+    done = install(cluster, init(cluster, tmp_path))
+    assert done.returncode == console.CONFIGURATION
+    assert "already runs the domain prod with other keys" in done.stderr
+    trust = api.get("ConfigMap", "epochgate-trust", NAMESPACE)["data"]["trust.json"]
+    assert trust.strip() == (installed[0] / "trust.json").read_text().strip()
+
+
+def test_a_misspelt_value_is_refused_before_the_cluster_changes(installed, cluster, api, tmp_path):
+    folder = shutil.copytree(installed[0], tmp_path / "copy")
+    (folder / "values.yaml").write_text("namespaces: [never]\nregoin: eu\n")
+    done = install(cluster, folder)
+    assert done.returncode != console.TIMED_OUT
+    assert "regoin" in done.stderr
+    assert api.get("Namespace", "never") is None
+
+
+@pytest.mark.usefixtures("installed")
+def test_one_command_gives_a_new_namespace_what_the_chart_gives(cluster, api):
+    name = cluster.namespace()
+    done = cluster.run("epochgate", "cluster", "credentials", name)
+    assert f"kubectl label namespace {name} epochgate.io/gate=required" in done.stdout
+    assert data(api, "epochgate-credentials", name) == data(api, "epochgate-credentials", "shop")
+    ours, charts = (
+        {one["metadata"]["name"]: one["spec"] for one in api.list("NetworkPolicy", namespace)}
+        for namespace in (name, "shop")
+    )
+    assert ours == charts != {}
+
+
+def test_credentials_say_where_the_chart_was_looked_for(cluster):
+    done = cluster.run(
+        "epochgate", "cluster", "credentials", "shop", "--release-namespace=default", check=False
+    )
+    assert "the chart is not installed in the namespace default" in done.stderr
