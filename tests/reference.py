@@ -1,4 +1,4 @@
-"""Generate the reference pages and runbooks in docs/, and the dashboards, from the code.
+"""Generate the reference pages and runbooks in docs/, the dashboards and parts of the chart.
 
 `make docs` writes them, and `test_docs.py` fails when a page is out of date. Some pages are
 generated as a whole; others have generated tables between markers.
@@ -23,6 +23,7 @@ from sidecar.telemetry import logs
 from sidecar.telemetry.authority_metrics import AuthorityMetrics
 from sidecar.telemetry.metrics import Metrics
 from tests import runbook_pages
+from tests.deploy import chart_files
 from tests.monitoring import dashboards
 from tests.paths import ROOT
 
@@ -307,7 +308,7 @@ def filled(page):
 def wanted():
     """What each made page, and each page with tables, has to say; by path."""
     whole = {DOCS / name: make() for name, make in PAGES.items()}
-    whole |= runbook_pages.wanted() | dashboards.wanted()
+    whole |= runbook_pages.wanted() | dashboards.wanted() | chart_files.wanted()
     return whole | {DOCS / name: filled(DOCS / name) for name in TABLES}
 
 
