@@ -1,0 +1,1 @@
+"""Find settings of other proxies that let requests pass without a permit of the gate."""
