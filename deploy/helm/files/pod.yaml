@@ -81,7 +81,9 @@ meshProxies:
   istio-proxy: 1337
   linkerd-proxy: 2102
 
-reservedPorts: [17001, 17011, 17014]
+# Our ports, and those of Linkerd and Istio.
+reservedPorts: [17001, 17011, 17014, 4140, 4143, 4190, 4191, 15000, 15001, 15004, 15006, 15008, 15020, 15021,
+  15053, 15090]
 sleepCommand: '^((/usr)?(/bin/)?(ba)?sh -c )?(/usr)?(/bin/)?sleep [0-9]{1,5}$'
 excludePattern: '^([1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?(,[1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?)*)?$'
 # After the drain, the gate sends its last audit records (at most 10 seconds), and the service ends.
@@ -116,7 +118,8 @@ refusals:
     The gate runs only on Linux, so a Windows pod cannot be gated.
   # A workload container declares one of `reservedPorts`.
   reservedPort: >-
-    The gate needs the ports 17001, 17011 and 17014 of the pod. Move the container to another port.
+    The gate needs the ports 17001, 17011 and 17014 of the pod, and it cannot gate the ports of Linkerd and
+    Istio (several from 4140 to 4191 and from 15000 to 15090). Move the container to another port.
   # {exclude} does not match `excludePattern`.
   exclude: >-
     The annotation epochgate.io/exclude-ports must list ports and ranges with commas and without spaces, such

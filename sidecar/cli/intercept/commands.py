@@ -11,14 +11,15 @@ from typing import Any
 
 import click
 
-from sidecar.cli.intercept import nftables
+from sidecar import pod_network
+from sidecar.cli.intercept import nftables, pod_rules
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import FAILURE, PERMISSION, UNAVAILABLE, CliError, print_json, table
 from sidecar.config.field import LOOPBACK
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.read import read_sidecar
-from sidecar.config.sections import Address
+from sidecar.config.sections import Address, SidecarConfig
 
 TIMEOUT_S = 30
 _PLACES = "/usr/sbin:/sbin:/usr/bin:/bin"  # the PATH of a user often lacks sbin
@@ -55,7 +56,8 @@ def intercept() -> None:
     listen.transparent is set, connections from outside to intercept.ports are redirected to
     listen.inbound. If listen.transparent is not set, these connections are refused. On loopback,
     only the user of the sidecar can connect to intercept.ports, unless intercept.loopback is
-    `standard`. The rules apply to IPv4 and IPv6.
+    `standard`. The rules apply to IPv4 and IPv6. In a pod that `epochgate inject` or the injector
+    has changed, the rules redirect all ports instead.
 
     Exit status 1: the installed rules differ from the configuration. 69: nft is not installed. 77:
     CAP_NET_ADMIN is missing. 78: the configuration is wrong.
@@ -153,6 +155,11 @@ def remove() -> None:
 
 def _wanted_rules(path: Path, loopback: str | None) -> tuple[nftables.Line, ...]:
     config = read_sidecar(path, os.environ, files=False).config
+    if pod_network.MODE in os.environ:
+        try:
+            return _pod_rules(config)
+        except ValueError as error:
+            raise ConfigError([Problem("", str(error))]) from None
     chosen = config.intercept
     if not nftables.subtract_ranges(chosen.ports, chosen.exclude):
         message = "names no port; list the ports of the service, such as [8000]"
@@ -164,6 +171,17 @@ def _wanted_rules(path: Path, loopback: str | None) -> tuple[nftables.Line, ...]
     if loopback is not None:
         config = replace(config, intercept=replace(chosen, loopback=loopback))
     return nftables.make_rules(config)
+
+
+def _pod_rules(config: SidecarConfig) -> tuple[nftables.Line, ...]:
+    inbound = config.proxy.inbound
+    pod = pod_network.read(os.environ)
+    if pod is None or pod.mode != "redirect":
+        raise ValueError(f"{pod_network.MODE}: only the mode redirect has rules")
+    if not (config.proxy.transparent and isinstance(inbound, Address) and inbound.port):
+        needs = "listen.transparent and a port in listen.inbound"
+        raise ValueError(f"{pod_network.MODE}: the mode redirect needs {needs}")
+    return pod_rules.make_rules(pod, inbound.port, config.intercept.uid)
 
 
 def _read_rules() -> tuple[tuple[nftables.Line, ...], dict[tuple[str, str], int]]:

@@ -8,6 +8,8 @@ One table, `inet epochgate`, for IPv4 and IPv6:
   such as those that were open before the rules were installed.
 * `leaving` (filter, output) lets only the user of the sidecar connect to the service on loopback.
 
+An injected pod gets other rules in this table; see `pod_rules.py`.
+
 Rules are written as nft lists them, so wanted and installed rules are compared as text. An unknown
 rule counts as a difference.
 
@@ -72,22 +74,16 @@ class RuleComparison:
 def make_rules(config: SidecarConfig) -> tuple[Line, ...]:
     """Return the lines that a configuration needs; `intercept.ports` must not be empty."""
     intercept = config.intercept
-    ranges = subtract_ranges(intercept.ports, intercept.exclude)
-    shown = [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
-    lines = [
-        Line(SERVICE, "type inet_service", "everything"),
-        Line(SERVICE, "flags interval", "ports within a range"),
-        Line(SERVICE, f"elements = {{ {', '.join(shown)} }}", "connections to other ports"),
-    ]
+    lines = make_port_set("service", subtract_ranges(intercept.ports, intercept.exclude))
     inbound = config.proxy.inbound
     if config.proxy.transparent and isinstance(inbound, Address):
-        lines += _chain("arriving", [
+        lines += make_chain("arriving", [
             ("redirect",
              'iifname != "lo" fib daddr type local tcp dport @service '
              f"redirect to :{inbound.port}",
              "nothing: connections from outside would be refused, not redirected"),
         ])  # fmt: skip
-    lines += _chain("entering", [
+    lines += make_chain("entering", [
         ("outside", 'iifname != "lo" tcp dport @service counter reject with tcp reset',
          "connections from outside that were open before, or are not redirected"),
         ("outside-udp", 'iifname != "lo" udp dport @service counter drop',
@@ -95,7 +91,7 @@ def make_rules(config: SidecarConfig) -> tuple[Line, ...]:
     ])  # fmt: skip
     if intercept.loopback == "strict":
         user = f"meta skuid != {intercept.uid}"
-        lines += _chain("leaving", [
+        lines += make_chain("leaving", [
             ("loopback",
              f'oifname "lo" tcp dport @service {user} counter reject with tcp reset',
              "connections of other users of this machine"),
@@ -105,10 +101,21 @@ def make_rules(config: SidecarConfig) -> tuple[Line, ...]:
     return tuple(lines)
 
 
-def _chain(name: str, rules: Sequence[tuple[str, str, str]]) -> list[Line]:
+def make_port_set(name: str, ranges: Sequence[PortRange]) -> list[Line]:
+    """Return the lines of a set of ports; `ranges` must not be empty."""
+    place = f"set {name}"
+    shown = [str(first) if first == last else f"{first}-{last}" for first, last in ranges]
+    return [
+        Line(place, "type inet_service", "everything"),
+        Line(place, "flags interval", "ports within a range"),
+        Line(place, f"elements = {{ {', '.join(shown)} }}", "connections to other ports"),
+    ]
+
+
+def make_chain(name: str, rules: Sequence[tuple[str, str, str]], header: str = "") -> list[Line]:
     """Return the lines of a chain; each rule has a name, its text, and what would pass without."""
     place = f"chain {name}"
-    lines = [Line(place, _HEADERS[name], "what its rules would refuse")]
+    lines = [Line(place, header or _HEADERS[name], "what its rules would refuse")]
     for rule, text, otherwise in rules:
         lines.append(Line(place, f"{text} comment {escape.nftables_string(rule)}", otherwise))
     return lines
