@@ -48,6 +48,10 @@ def main() -> None:
     if sys.argv[1:2] == ["run"] and not {"-h", "--help"} & set(sys.argv):
         end_on_signals()
         _open_standard_streams()
+        if sys.argv[2:3] == ["agent"]:  # it must not pay for asyncio and the configuration
+            from sidecar.processes.agent import run_agent  # noqa: PLC0415
+
+            sys.exit(run_agent(sys.argv[3:]))
         from sidecar.processes.run import run_main  # noqa: PLC0415, only the branch taken may import
 
         run_main(sys.argv[2:])

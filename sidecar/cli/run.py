@@ -28,12 +28,24 @@ Example:
     type=FILE,
     help="Configuration file of the sidecar or the authority.",
 )
-def run(role: str, config: Path) -> None:
+@click.option(
+    "--exit-delay",
+    "exit_delay_s",
+    type=click.IntRange(min=0),
+    default=0,
+    metavar="SECONDS",
+    help="If the process cannot start, print the error and wait this long before exiting. "
+    "Kubernetes starts the next container of a pod only while this one runs.",
+)
+def run(role: str, config: Path, exit_delay_s: int) -> None:
     """Run a sidecar or an authority until it receives SIGTERM.
 
     A sidecar stands in front of one service, and forwards requests while it holds a lease. An
     authority signs the beats (heartbeats) from which sidecars get their leases. `epochgate init`
     writes the configuration files for both. `epochgate up` runs a whole gate in one command.
+
+    Injected pods also run `epochgate run agent`, which answers the probes of the kubelet. It takes
+    no options, because the injector sets its variables.
 
     The process logs JSON lines to standard output, and creates `state.dir` if it is missing.
     Environment variables such as EPOCHGATE_SYNC__POLL override the configuration file.
@@ -45,4 +57,4 @@ def run(role: str, config: Path) -> None:
     Exit status: 0 after a signal, 69 if a port, a file or a folder cannot be used, and 78 if the
     configuration is invalid.
     """
-    sys.exit(run_role(role, config))
+    sys.exit(run_role(role, config, exit_delay_s))

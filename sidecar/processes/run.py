@@ -14,7 +14,9 @@
 
 import argparse
 import asyncio
+import signal
 import sys
+import time
 from collections.abc import Callable, Coroutine, Sequence
 from importlib import import_module
 from pathlib import Path
@@ -67,8 +69,8 @@ def _print_error(text: str) -> None:
     sys.stderr.write(escape.terminal_line(f"error: {text}") + "\n")
 
 
-def run(role: str, config: Path) -> int:
-    """Run one process until it ends.
+def run(role: str, config: Path, exit_delay_s: int = 0) -> int:
+    """Run one process until it ends, and wait `exit_delay_s` if it could not start.
 
     Returns:
         The exit status: 0, 69 if a resource is taken or broken, or 78 for an invalid configuration.
@@ -84,6 +86,11 @@ def run(role: str, config: Path) -> int:
     except* (StartError, StateError, KeyFileError) as group:
         _print_errors(group)
         status = EXIT_UNAVAILABLE
+    if status != EXIT_OK and exit_delay_s > 0:
+        # The first process of a container has no default action for SIGTERM.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: sys.exit(status))
+        time.sleep(exit_delay_s)
     return status
 
 
@@ -94,5 +101,6 @@ def run_main(arguments: Sequence[str]) -> None:
     )
     parser.add_argument("role", choices=sorted(ROLES))
     parser.add_argument("--config", type=Path, required=True, metavar="FILE")
+    parser.add_argument("--exit-delay", type=int, default=0, metavar="SECONDS")
     chosen = parser.parse_args(arguments)
-    sys.exit(run(chosen.role, chosen.config))
+    sys.exit(run(chosen.role, chosen.config, chosen.exit_delay))
