@@ -1,0 +1,192 @@
+"""Adds the gate to a pod, by the rules at the top of deploy/helm/files/pod.yaml.
+
+These functions do no I/O. The admission policy of the Helm chart has the same rules in CEL, and
+tests/kubernetes/injection compares the results.
+"""
+
+import copy
+import re
+from collections.abc import Mapping
+
+from sidecar.injector import handlers, names
+from sidecar.injector.pod_shape import check_shape
+from sidecar.injector.template import Mode, Object, Template, fill
+
+_SERVICE_LABELS = (names.SERVICE_LABEL, "app.kubernetes.io/name", "app")
+_SERVICE = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
+_DEFAULT_GRACE_S = 30
+_DELAY_MAX_S = 600
+_TIMEOUT_MAX_S = 3600
+
+
+class PodRefusedError(Exception):
+    """The pod cannot be gated. The message says why, and what to change."""
+
+
+def choose_mode(namespace_labels: Mapping[str, object]) -> Mode:
+    """Return the mode of the pods in a namespace. Both standards refuse NET_ADMIN."""
+    has_standard = namespace_labels.get(names.POD_SECURITY_LABEL) in ("baseline", "restricted")
+    is_chosen = namespace_labels.get(names.MODE_LABEL) == "port"
+    return "port" if has_standard or is_chosen else "redirect"
+
+
+def inject(pod: Object, mode: Mode, template: Template) -> Object:
+    """Return a copy of a pod with the gate. The parts of an earlier injection are replaced.
+
+    Args:
+        pod: A pod, or the template of a pod in a workload.
+        mode: The mode of its namespace, from `choose_mode`.
+        template: What the pod gets.
+
+    Raises:
+        PodRefusedError: The pod cannot be gated.
+    """
+    if problem := check_shape(pod):
+        raise PodRefusedError(f"The pod is not valid: {problem}.")
+    if reason := refusal_reason(pod, mode, template):
+        raise PodRefusedError(reason)
+    pod = copy.deepcopy(pod)
+    spec = pod["spec"]
+    for container in _workloads(spec, template):
+        handlers.move_probes(container)
+        if any(container is main for main in spec["containers"]):
+            handlers.move_hook(container, template.sleep_command)
+    values = placeholders(pod, mode, template)
+    _set_metadata(pod, template, values)
+    _set_containers(spec, mode, template, values)
+    ours = fill(template.volumes, values)
+    spec["volumes"] = _without(spec.get("volumes"), [volume["name"] for volume in ours]) + ours
+    spec["terminationGracePeriodSeconds"] = _drain_times(spec, template)[1]
+    return pod
+
+
+def placeholders(pod: Object, mode: Mode, template: Template) -> dict[str, str]:
+    """Return the value of each placeholder, for a pod whose probes and hooks lead to the agent."""
+    spec = pod["spec"]
+    workloads = _workloads(spec, template)
+    delay_s, grace_s = _drain_times(spec, template)
+    tcp_ports = [port["containerPort"] for port in _ports(workloads) if _is_tcp(port)]
+    istio_probes = [
+        variable.get("value") or ""
+        for container in _containers(spec)
+        for variable in container.get("env") or ()
+        if (container["name"], variable["name"]) == ("istio-proxy", "ISTIO_KUBE_APP_PROBERS")
+    ]
+    labels = _metadata(pod, "labels")
+    return {
+        "service": next((labels[key] or "" for key in _SERVICE_LABELS if key in labels), ""),
+        "mode": mode,
+        "inbound": template.modes[mode].inbound,
+        "transparent": template.modes[mode].transparent,
+        "exclude": _metadata(pod, "annotations").get(names.EXCLUDE_ANNOTATION) or "",
+        "ports": ",".join(map(str, tcp_ports)) if mode == "port" else "",
+        "probes": handlers.agent_list(workloads),
+        "istioProbes": "".join(istio_probes),
+        "drainDelay": f"{delay_s}s",
+        "drainTimeout": f"{min(_TIMEOUT_MAX_S, grace_s - delay_s - template.exit_seconds)}s",
+    }
+
+
+def refusal_reason(pod: Object, mode: Mode, template: Template) -> str | None:
+    """Return why a pod cannot be gated, or None."""
+    spec, messages = pod["spec"], template.refusals
+    values = placeholders(pod, mode, template)
+    ports = _ports(_workloads(spec, template))
+    excluded = values["exclude"].split(",")
+    ungated = [p for p in ports if not _is_tcp(p) and str(p["containerPort"]) not in excluded]
+    reserved = [port for port in ports if port["containerPort"] in template.reserved_ports]
+    checks = (
+        (not _SERVICE.fullmatch(values["service"]), messages.service),
+        (spec.get("hostNetwork"), messages.host_network),
+        (spec.get("shareProcessNamespace") or spec.get("hostPID"), messages.shared_processes),
+        ((spec.get("os") or {}).get("name") == "windows", messages.windows),
+        (reserved, messages.reserved_port),
+        (not re.fullmatch(template.exclude_pattern, values["exclude"]), messages.exclude),
+        (mode == "port" and not values["ports"], messages.no_port),
+        (mode == "port" and ungated, messages.protocol),
+        (mode == "redirect" and _has_other_mesh_user(spec, template), messages.mesh_user),
+    )
+    return next((message for applies, message in checks if applies), None)
+
+
+def _has_other_mesh_user(spec: Object, template: Template) -> bool:
+    return any(
+        (container.get("securityContext") or {}).get("runAsUser") not in (None, user)
+        for container in _containers(spec)
+        if (user := template.mesh_proxies.get(container["name"])) is not None
+    )
+
+
+def _set_metadata(pod: Object, template: Template, values: Mapping[str, str]) -> None:
+    metadata = pod["metadata"]
+    metadata["labels"] |= fill(template.labels, values)
+    annotations = metadata["annotations"] = _metadata(pod, "annotations")
+    annotations |= fill(template.annotations, values)
+    for key, ours in template.mesh_annotations.items():
+        theirs = annotations.get(key) or ""
+        if ours not in theirs:
+            annotations[key] = f"{theirs},{ours}" if theirs else ours
+
+
+def _set_containers(
+    spec: Object, mode: Mode, template: Template, values: Mapping[str, str]
+) -> None:
+    before = spec.get("initContainers") or []
+    ours = [fill(getattr(template, role), values) for role in template.modes[mode].containers]
+    ours = [{"name": new["name"], **new} for new in ours]  # people look for the name first
+    for new in ours:
+        for old in before:
+            if (old["name"], old.get("image")) == (new["name"], new.get("image")):
+                _keep_cluster_defaults(old, new)
+    spec["initContainers"] = ours + _without(before, template.container_names)
+
+
+def _keep_cluster_defaults(old: Object, new: Object) -> None:
+    """Keep what the admission plugins LimitRanger and AlwaysPullImages have added.
+
+    They run between our first and our second call, and later refuse a pod that lacks their values.
+    """
+    for section in ("limits", "requests"):
+        amounts = (old.get("resources") or {}).get(section) or {}
+        for name in ("cpu", "memory", "ephemeral-storage"):
+            if name in amounts:
+                resources = new.setdefault("resources", {})
+                resources.setdefault(section, {}).setdefault(name, amounts[name])
+    if old.get("imagePullPolicy") == "Always":
+        new["imagePullPolicy"] = "Always"
+
+
+def _drain_times(spec: Object, template: Template) -> tuple[int, int]:
+    """Return the delay of the drain and the grace period of the pod, in seconds."""
+    sleeps = handlers.sleep_seconds(_workloads(spec, template))
+    delay_s = min(_DELAY_MAX_S, max([template.delay_seconds, *sleeps]))
+    own_s = spec.get("terminationGracePeriodSeconds")
+    needed_s = delay_s + template.timeout_seconds + template.exit_seconds
+    return delay_s, max(needed_s, _DEFAULT_GRACE_S if own_s is None else own_s)
+
+
+def _workloads(spec: Object, template: Template) -> list[Object]:
+    """Return the native sidecars and the main containers, without ours and those of meshes."""
+    sidecars = [c for c in spec.get("initContainers") or () if c.get("restartPolicy") == "Always"]
+    others = [*template.container_names, *template.mesh_proxies]
+    return _without(sidecars + spec["containers"], others)
+
+
+def _containers(spec: Object) -> list[Object]:
+    return [*(spec.get("initContainers") or ()), *spec["containers"]]
+
+
+def _ports(containers: list[Object]) -> list[Object]:
+    return [port for container in containers for port in container.get("ports") or ()]
+
+
+def _is_tcp(port: Object) -> bool:
+    return (port.get("protocol") or "TCP") == "TCP"
+
+
+def _metadata(pod: Object, field: str) -> Object:
+    return (pod.get("metadata") or {}).get(field) or {}
+
+
+def _without(items: list[Object] | None, unwanted: list[str] | tuple[str, ...]) -> list[Object]:
+    return [item for item in items or () if item["name"] not in unwanted]

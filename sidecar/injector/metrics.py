@@ -1,0 +1,46 @@
+"""The metrics of the injector."""
+
+from collections.abc import Iterator
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.core import Metric
+from prometheus_client.exposition import choose_encoder
+from prometheus_client.registry import Collector
+
+from sidecar.telemetry import process_metrics
+from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, Histogram
+
+RESULTS = ("injected", "unchanged", "refused", "invalid", "overloaded")
+
+
+class InjectorMetrics(Collector):
+    """All metrics of one injector."""
+
+    def __init__(self) -> None:
+        self.reviews = Counter(
+            "epochgate_injector_reviews_total",
+            f"Admission requests by result: {', '.join(RESULTS)}.",
+            "result",
+        )
+        for result in RESULTS:
+            self.reviews.start(result)
+        self.duration = Histogram(
+            "epochgate_injector_review_duration_seconds",
+            "Time from the head of an admission request to its response.",
+            Buckets.ROUND_NS,
+        )
+        self._registry = CollectorRegistry(auto_describe=False)
+        self._registry.register(self)
+
+    def series(self) -> Iterator[Counter | Gauge | Histogram]:
+        """Yield each metric."""
+        yield from (self.reviews, self.duration, INVALID_REQUESTS, *process_metrics.series())
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the current samples, as prometheus_client asks for them."""
+        return (series.family() for series in self.series())
+
+    def render(self, accept: str) -> tuple[bytes, str]:
+        """Return the metrics as text, and the content type that the Accept header selects."""
+        encode, content_type = choose_encoder(accept)
+        return encode(self._registry), content_type

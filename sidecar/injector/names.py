@@ -1,0 +1,19 @@
+"""The names by which Epochgate finds its labels, annotations and objects in Kubernetes."""
+
+from typing import Final
+
+PREFIX: Final = "epochgate.io/"
+
+# Labels of namespaces.
+GATE_LABEL: Final = f"{PREFIX}gate"
+GATE_REQUIRED: Final = "required"
+MODE_LABEL: Final = f"{PREFIX}mode"
+POD_SECURITY_LABEL: Final = "pod-security.kubernetes.io/enforce"
+
+# Labels and annotations of pods.
+SERVICE_LABEL: Final = f"{PREFIX}service"
+EXCLUDE_ANNOTATION: Final = f"{PREFIX}exclude-ports"
+
+SYSTEM_NAMESPACE: Final = "epochgate-system"  # of the Helm release, by default
+TEMPLATE_CONFIG_MAP: Final = "epochgate-pod-template"
+TEMPLATE_KEY: Final = "pod.yaml"

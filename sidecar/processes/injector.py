@@ -1,0 +1,104 @@
+"""Runs the injector: the admission webhook that adds the gate to new pods."""
+
+import asyncio
+import os
+import ssl
+import sys
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+from aiohttp import web
+
+from sidecar import __version__, clock, credentials
+from sidecar.config.credential_files import ServerTlsFiles
+from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.sections import Address, Proxy
+from sidecar.injector import config, template
+from sidecar.injector.metrics import InjectorMetrics
+from sidecar.injector.template import Template
+from sidecar.injector.webhook import Webhook
+from sidecar.processes.parts.ports import listen
+from sidecar.processes.start import finish_start
+from sidecar.processes.start_error import StartError, system_message
+from sidecar.proxy.listener import open_sockets
+from sidecar.telemetry import http_server, logs, status_port
+from sidecar.telemetry.logs import Log
+
+
+async def run_injector(path: Path) -> None:
+    """Run one injector until SIGTERM.
+
+    Args:
+        path: Path of the configuration.
+
+    Raises:
+        ConfigError, StartError: the process cannot start.
+    """
+    settings = config.read(path, os.environ)
+    pod_template = _read_template(settings.template)
+    tls = await _renewing_context(settings.tls)
+    log = logs.setup("info", sys.stdout, lambda _level: None)
+    log.info(logs.STARTED, version=__version__, role="injector")
+    metrics = InjectorMetrics()
+    webhook = Webhook(pod_template, metrics, log, clock.now)
+    shutdown = finish_start(log)
+    status = status_port.build(
+        not_ready=lambda: None,
+        state=lambda: {"role": "injector", "version": __version__},
+        metrics=metrics.render,
+        draining=shutdown.requested.is_set,
+    )
+    async with AsyncExitStack() as ports:
+        # The status port opens last, so a pod that is ready also accepts admission requests.
+        runner = await _listen_with_tls(webhook.application(), settings.webhook, tls, log)
+        ports.push_async_callback(runner.cleanup)
+        runner = await listen(status, settings.status, log)
+        ports.push_async_callback(runner.cleanup)
+        await shutdown.requested.wait()
+        # API servers send requests here until they have learnt that this pod is ending.
+        await shutdown.unless_hurried(asyncio.sleep(settings.drain_delay_ms / 1000))
+    log.info(logs.STOPPED)
+
+
+def _read_template(path: Path) -> Template:
+    try:
+        return template.load(path.read_text("utf-8"))
+    except OSError as error:
+        problem = f"cannot be read: {system_message(error)}"
+    except ValueError as error:
+        problem = str(error)
+    raise ConfigError([Problem("spec.template", f"{path}: {problem}")])
+
+
+async def _renewing_context(files: ServerTlsFiles) -> ssl.SSLContext:
+    """Return TLS settings that give each new connection the newest usable certificate."""
+    certificate = credentials.shared(files)
+    try:
+        first = newest = await certificate.current()
+    except credentials.CredentialError as error:
+        raise StartError(f"spec.tls: {error}") from None
+
+    def use(context: ssl.SSLContext) -> None:
+        nonlocal newest
+        newest = context
+
+    def on_handshake(connection: ssl.SSLObject, _name: str | None, _first: object) -> None:
+        connection.context = newest
+        certificate.reload()  # in a thread; a new certificate is for the connections after this one
+
+    certificate.subscribe(use)
+    first.sni_callback = on_handshake
+    return first
+
+
+async def _listen_with_tls(
+    app: web.Application, address: Address, tls: ssl.SSLContext, log: Log
+) -> web.AppRunner:
+    try:
+        runner = await http_server.serve(app, open_sockets(Proxy(inbound=address)), tls)
+    except OSError as error:
+        raise StartError(
+            f"webhook port: {address}: {system_message(error)}; change spec.listen.webhook"
+        ) from None
+    log.info(logs.LISTENING, address=str(Address(address.host, runner.addresses[0][1])))
+    return runner
