@@ -1,0 +1,1 @@
+"""`epochgate inject`: add the gate to the pods in Kubernetes manifests."""

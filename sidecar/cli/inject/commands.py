@@ -1,0 +1,119 @@
+"""`epochgate inject`: print manifests with the gate in each of their pods."""
+
+from collections.abc import Callable
+from pathlib import Path
+
+import click
+
+from sidecar.cli import kubectl
+from sidecar.cli.inject import documents, template_source
+from sidecar.cli.inject.namespaces import NamespaceModes
+from sidecar.cli.inject.template_source import Installation
+from sidecar.cli.options.common_options import Word
+from sidecar.cli.output import console
+from sidecar.injector import injection, names, workloads
+from sidecar.injector.injection import PodRefusedError
+from sidecar.injector.template import MODES, Mode, Object
+
+EXAMPLE = """\b
+Example:
+  epochgate inject -f chat.yaml > chat-gated.yaml
+  epochgate inject -f chat.yaml --template epochgate.yaml --mode port
+"""
+_INPUT = click.Path(path_type=Path, dir_okay=False, exists=True, allow_dash=True)
+
+
+@click.command(epilog=EXAMPLE)
+@click.option(
+    "-f", "--filename", "files", type=_INPUT, multiple=True, required=True,
+    help="File with Kubernetes manifests, or - for standard input. Can be repeated.",
+)  # fmt: skip
+@click.option(
+    "--template", "template_file", type=_INPUT,
+    help="Output of `helm template` for the chart of Epochgate. With it, no cluster is asked.",
+)  # fmt: skip
+@click.option(
+    "--mode", type=Word(MODES),
+    help="How connections reach the gate.  [default: by the labels of the namespace]",
+)  # fmt: skip
+@click.option(
+    "-n", "--namespace", metavar="NAME", default="",
+    help="Namespace of the objects that name none.  [default: the current one of kubectl]",
+)  # fmt: skip
+@click.option(
+    "--system-namespace", metavar="NAME", default=names.SYSTEM_NAMESPACE, show_default=True,
+    help="Namespace in which the Helm chart is installed.",
+)  # fmt: skip
+@kubectl.kube_context_option
+def inject(
+    files: tuple[Path, ...],
+    template_file: Path | None,
+    mode: Mode | None,
+    namespace: str,
+    system_namespace: str,
+) -> int:
+    """Print Kubernetes manifests with the gate added to their pods.
+
+    The pods get what they would get in a namespace with the label epochgate.io/gate=required. The
+    command changes Pods, Deployments, StatefulSets, DaemonSets, ReplicaSets, Jobs, CronJobs,
+    LeaderWorkerSets and Argo Rollouts, also in a List. It prints other documents as they are. A pod
+    that has a gate already gets the current one.
+
+    Exit status: 0, 65 if a file is invalid or a pod cannot be gated, and 69 if the cluster does not
+    answer. After an error, nothing is printed on standard output.
+    """
+    if [*files, template_file].count(documents.STANDARD_INPUT) > 1:
+        raise click.UsageError("Standard input (-) can be read only once")
+    manifests = [document for path in files for document in documents.read(path)]
+    if template_file is None:
+        installation = template_source.from_cluster(system_namespace)
+    else:
+        installation = template_source.from_file(template_file)
+    objects = [found for document in manifests for found in workloads.objects(document.value)]
+    modes = NamespaceModes(objects, has_cluster=template_file is None)
+    run = _Run(installation, namespace, lambda name: mode or modes.mode(name))
+    output = documents.join([(document, run.gated_text(document)) for document in manifests])
+    for problem in run.problems:
+        console.print_text(f"error: {problem}", err=True)
+    if run.problems:
+        return console.BAD_DATA
+    if not run.pod_count:
+        console.print_text("note: the input describes no pod to gate; nothing changed", err=True)
+    console.print_document(output)
+    return console.OK
+
+
+class _Run:
+    """Injects documents, and collects the reasons of all refusals."""
+
+    def __init__(
+        self, installation: Installation, namespace: str, mode_of: Callable[[str], Mode]
+    ) -> None:
+        self._installation, self._namespace, self._mode_of = installation, namespace, mode_of
+        self.problems: list[str] = []
+        self.pod_count = 0
+
+    def gated_text(self, document: documents.Document) -> str:
+        has_changed = False
+        for workload in workloads.objects(document.value):
+            try:
+                has_changed |= self._inject(workload)
+            except PodRefusedError as error:
+                self.problems.append(f"{document.place}: {workloads.title(workload)}: {error}")
+        return document.rewritten() if has_changed else document.text
+
+    def _inject(self, workload: Object) -> bool:
+        """Change the pods of an object in place, and return whether they are different now."""
+        namespace = workloads.metadata(workload, "namespace") or self._namespace
+        pods = list(workloads.pods(workload))
+        if pods and namespace and namespace == self._installation.namespace:
+            skipped = f"{workloads.title(workload)} gets no gate"
+            console.print_text(f"note: {skipped}: {namespace} is Epochgate's namespace", err=True)
+            return False
+        has_changed = False
+        for pod in pods:
+            self.pod_count += 1
+            gated = injection.inject(pod, self._mode_of(namespace), self._installation.template)
+            has_changed |= gated != pod
+            pod.update(gated)
+        return has_changed
