@@ -46,6 +46,7 @@ def run(role: str, config: Path, exit_delay_s: int) -> None:
 
     Injected pods also run `epochgate run agent`, which answers the probes of the kubelet. It takes
     no options, because the injector sets its variables.
+    A log store keeps copies of the audit logs of many sidecars; see docs/log-store.md.
 
     The process logs JSON lines to standard output, and creates `state.dir` if it is missing.
     Environment variables such as EPOCHGATE_SYNC__POLL override the configuration file.

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from sidecar.config import sections
 from sidecar.config.entry_keys import MEASURED, PEER, SINK, WITNESS
 from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, Field, Unit
+from sidecar.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
 
 API_VERSION = "epochgate.io/v1alpha1"
 SIDECAR = "SidecarConfig"
@@ -361,4 +362,8 @@ AUTHORITY_FIELDS: tuple[Field, ...] = (
     _LEVEL,
 )
 
-KINDS: Mapping[str, tuple[Field, ...]] = {SIDECAR: SIDECAR_FIELDS, AUTHORITY: AUTHORITY_FIELDS}
+KINDS: Mapping[str, tuple[Field, ...]] = {
+    SIDECAR: SIDECAR_FIELDS,
+    AUTHORITY: AUTHORITY_FIELDS,
+    LOG_STORE: LOG_STORE_FIELDS,
+}

@@ -35,12 +35,13 @@ EXIT_OK = 0
 EXIT_UNAVAILABLE = 69
 EXIT_CONFIGURATION = 78
 
-ROLES = ("authority", "sidecar")
+ROLES = ("authority", "log-store", "sidecar")
 
 
 def _entry_point(role: str) -> Callable[[Path], Coroutine[None, None, None]]:
+    module = role.replace("-", "_")
     entry: Callable[[Path], Coroutine[None, None, None]] = getattr(
-        import_module(f"sidecar.processes.{role}"), f"run_{role}"
+        import_module(f"sidecar.processes.{module}"), f"run_{module}"
     )
     return entry
 

@@ -55,6 +55,7 @@ AUDIT_UNRESERVED = "audit_unreserved"
 AUDIT_UNCOMPARED = "audit_uncompared"
 CONNECTIONS_LOWERED = "connections_lowered"
 SINK = "sink"
+LOG_STORE = "log_store"
 SIGNAL = "signal"
 CREDENTIALS_READ = "credentials_read"
 CREDENTIALS_KEPT = "credentials_kept"
@@ -81,7 +82,9 @@ EVENTS: Mapping[str, Event] = {
         "configuration and the trust document.",
     ),
     STATUS_LISTENING: Event(_INFO, "The status port accepts connections."),
-    PUBLIC_LISTENING: Event(_INFO, "The public port of an authority accepts connections."),
+    PUBLIC_LISTENING: Event(
+        _INFO, "The public port of an authority or a log store accepts connections."
+    ),
     LISTENING: Event(_INFO, "The sidecar accepts requests."),
     GATE_STATE: Event(
         ("info", "warning"),
@@ -160,7 +163,14 @@ EVENTS: Mapping[str, Event] = {
     ),
     WITNESS: Event(_INFO, "A witness works again after a failure."),
     SINK: Event(
-        ("info", "warning", "error"), "An audit sink has failed, is too slow, or works again."
+        ("info", "warning", "error"),
+        "An audit sink has failed, is too slow, or works again. With `what: unsent`, the sidecar "
+        "ends although the sink lacks records.",
+    ),
+    LOG_STORE: Event(
+        ("info", "warning"),
+        "A log store has got a new log, has deleted old records, has refused a request, or has set "
+        "a log aside. Refusals are logged once a minute for each `reason`.",
     ),
     CREDENTIALS_READ: Event(
         _INFO,

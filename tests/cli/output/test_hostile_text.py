@@ -92,6 +92,8 @@ ROWS = {
     "audit lineage": [["0123456789abcdef-1", "audit."], [TEXT, "audit."]],
     "audit prune": [["--config", "wrong-sidecar.yaml", "--discard"],
                     ["--config", "sidecar.yaml", "--archive", TEXT]],
+    "audit list": [["audit."], ["several-audits."], ["audit.", "--pod", TEXT]],
+    "audit pack": [[TEXT]],
     "audit tail": [["audit."]],
     "audit export": [["audit.", "exported."], ["good-audit.", "exported."]],
     "audit tlog-policy": [["good-audit.", "--trust", "type.json"]],
