@@ -99,6 +99,16 @@ def test_one_command_gives_a_new_namespace_what_the_chart_gives(cluster, api):
     assert ours == charts != {}
 
 
+@pytest.mark.usefixtures("installed")
+def test_a_namespace_that_keeps_clients_out_is_not_opened(cluster, api):
+    name = cluster.namespace()
+    closed = {"podSelector": {}, "policyTypes": ["Ingress"]}
+    api.create({"kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": closed}, name)
+    assert "closed keeps out" in cluster.run("epochgate", "cluster", "credentials", name).stderr
+    assert len(api.list("NetworkPolicy", name)) == 1
+    assert "reader" in data(api, "epochgate-credentials", name)
+
+
 def test_credentials_say_where_the_chart_was_looked_for(cluster):
     done = cluster.run(
         "epochgate", "cluster", "credentials", "shop", "--release-namespace=default", check=False

@@ -11,6 +11,7 @@ from sidecar.cli.cluster.release import LOG_STORE_SECRET, NAMESPACE, READER_SECR
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.folder import Context
 from sidecar.cli.context.values import Values
+from sidecar.cli.kubectl import Object
 from sidecar.cli.options.common_options import DURATION, FOLDER
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
@@ -146,8 +147,29 @@ def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
             one["metadata"]["namespace"] = namespace
             if one["kind"] == "Secret":
                 one["data"] = data
+        if closing := _policies_that_would_be_opened(objects, namespace):
+            objects = [one for one in objects if one["kind"] != "NetworkPolicy"]
+            console.print_text(
+                f"warning: no NetworkPolicy is created in {namespace}, because it would admit "
+                f"clients that {', '.join(closing)} keeps out. Set networkPolicy.clients in the "
+                "values of the chart, and run this command again.",
+                err=True,
+            )
         kubectl.apply(objects)
         names = ", ".join(f"{one['kind']} {one['metadata']['name']}" for one in objects)
         console.print_text(f"The namespace {namespace} has: {names}.")
     commands = [line for name in namespaces for line in release.gate_commands(name)]
     console.print_text("To add the gate to its pods, run:", "", *(f"  {one}" for one in commands))
+
+
+def _policies_that_would_be_opened(objects: list[Object], namespace: str) -> list[str]:
+    """Return the other NetworkPolicies of a namespace, if one of ours admits every client."""
+    ours = [one for one in objects if one["kind"] == "NetworkPolicy"]
+    if all(rule.get("from") for one in ours for rule in one["spec"].get("ingress", ())[:1]):
+        return []
+    return [
+        one["metadata"]["name"]
+        for one in kubectl.list_objects("networkpolicies", f"--namespace={namespace}")
+        if "Ingress" in one["spec"]["policyTypes"]
+        and one["metadata"].get("labels", {}).get("app.kubernetes.io/part-of") != "epochgate"
+    ]
