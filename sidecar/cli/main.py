@@ -43,7 +43,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "sidecar.cli.conformance.commands:conformance",
         "Check a deployment against each protocol requirement.",
     ),
-    "run": ("sidecar.cli.run:run", "Run a sidecar or an authority."),
+    "run": ("sidecar.cli.run:run", "Run a sidecar, an authority or another role."),
     "status": (
         "sidecar.cli.status:status",
         "Show the state of a sidecar, an authority or a fleet.",
@@ -85,6 +85,10 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "intercept": (
         "sidecar.cli.intercept.commands:intercept",
         "Redirect the ports of the service to the sidecar.",
+    ),
+    "inject": (
+        "sidecar.cli.inject.commands:inject",
+        "Add the gate to the pods in Kubernetes manifests.",
     ),
     "measure": (
         "sidecar.cli.measure:measure",

@@ -1,4 +1,4 @@
-"""`epochgate run`: run a sidecar or an authority.
+"""`epochgate run`: run a sidecar, an authority or another role.
 
 `python -m sidecar run sidecar` calls the same function without loading click and rich.
 """
@@ -26,7 +26,7 @@ Example:
     "config",
     required=True,
     type=FILE,
-    help="Configuration file of the sidecar or the authority.",
+    help="Configuration file of the role.",
 )
 @click.option(
     "--exit-delay",
@@ -38,15 +38,15 @@ Example:
     "Kubernetes starts the next container of a pod only while this one runs.",
 )
 def run(role: str, config: Path, exit_delay_s: int) -> None:
-    """Run a sidecar or an authority until it receives SIGTERM.
+    """Run a sidecar, an authority or another role until it receives SIGTERM.
 
     A sidecar stands in front of one service, and forwards requests while it holds a lease. An
     authority signs the beats (heartbeats) from which sidecars get their leases. `epochgate init`
     writes the configuration files for both. `epochgate up` runs a whole gate in one command.
 
-    Injected pods also run `epochgate run agent`, which answers the probes of the kubelet. It takes
-    no options, because the injector sets its variables.
-    A log store keeps copies of the audit logs of many sidecars; see docs/log-store.md.
+    The Helm chart runs the other roles. The log store keeps copies of audit logs, and the injector
+    is the webhook that adds the gate to pods. Injected pods also run `epochgate run agent`, which
+    answers the probes of the kubelet and takes no options.
 
     The process logs JSON lines to standard output, and creates `state.dir` if it is missing.
     Environment variables such as EPOCHGATE_SYNC__POLL override the configuration file.

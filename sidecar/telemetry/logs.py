@@ -64,6 +64,8 @@ EXPIRY = "expiry"
 TRUST_FILE = "trust_file"
 STATE_CREATED = "state_created"
 SETTING_IGNORED = "setting_ignored"
+POD_INJECTED = "pod_injected"
+POD_REFUSED = "pod_refused"
 
 
 class Event(NamedTuple):
@@ -85,7 +87,7 @@ EVENTS: Mapping[str, Event] = {
     PUBLIC_LISTENING: Event(
         _INFO, "The public port of an authority or a log store accepts connections."
     ),
-    LISTENING: Event(_INFO, "The sidecar accepts requests."),
+    LISTENING: Event(_INFO, "The process accepts requests."),
     GATE_STATE: Event(
         ("info", "warning"),
         "The gate changed its state, or there is a new reason or cause for the state. `causes` "
@@ -187,6 +189,8 @@ EVENTS: Mapping[str, Event] = {
         "The sidecar accepts fewer connections than `limits.connections`, because there are "
         "too few file descriptors.",
     ),
+    POD_INJECTED: Event(_INFO, "The injector has added the gate to a pod, or has replaced it."),
+    POD_REFUSED: Event(_WARNING, "A pod cannot be gated. `why` says what to change."),
     WORKER_STARTED: Event(_INFO, "A worker process has started."),
     WORKER_ENDED: Event(_ERROR, "A worker process ended unexpectedly and will be restarted."),
     ALONE: Event(

@@ -107,6 +107,7 @@ ROWS = {
     "governance verify": [["--dir", "tiles.", "--trust", "trust.json"],
                           ["--dir", "tiles.", "--trust", "type.json"],
                           ["--url", "SERVER/raw", "--trust", "trust.json"]],
+    "inject": [["-f", "wrong-policy.yaml", "--template", "wrong-policy.yaml"], ["-f", TEXT]],
     "intercept print": [["--config", "wrong-sidecar.yaml"]],
     "intercept install": [["--config", "sidecar.yaml"]],
     "intercept check": [["--config", "sidecar.yaml"]],
