@@ -28,7 +28,7 @@ def test_the_command_line_lists_the_roles_too() -> None:
         [sys.executable, "-c", code], capture_output=True, text=True, check=False, timeout=20
     )
     assert said.returncode == 0
-    assert "authority|sidecar" in said.stdout
+    assert "|".join(sorted(ROLES)) in said.stdout
     assert "Example" in said.stdout
 
 
