@@ -30,7 +30,6 @@ class Review:
         )
         self._problems: dict[tuple[str, str], Finding] = {}
         self._askers: dict[str, str] = {}
-        self._files_with_problems: set[str] = set()
 
     def names_gate(self, text: str) -> bool:
         """Return whether a text has the name, a path or a port of the gate."""
@@ -81,17 +80,15 @@ class Review:
             self.warn(place, f"{key} is {value}, so clients wait long if the gate hangs", advice)
 
     def findings(self) -> list[Finding]:
-        """Return the failures, the warnings, and a line for each configuration without either."""
+        """Return the failures and warnings, or if there are none, a line for each proxy."""
         problems = sorted(self._problems.values(), key=lambda finding: finding.result)
-        return problems + [
+        return problems or [
             Finding("ok", f"{place}: {proxy} asks the gate, and no fail-open switch is on")
             for place, proxy in self._askers.items()
-            if _file_of(place) not in self._files_with_problems
         ]
 
     def _add(self, place: str, finding: Finding) -> None:
         self._problems.setdefault((place, finding.text), finding)
-        self._files_with_problems.add(_file_of(place))
 
 
 def is_short(duration: str) -> bool:
@@ -106,7 +103,3 @@ def address_of(url: str) -> str:
     if not authority.startswith("unix"):
         authority = re.split(r"/|(?<=.)\$", authority, maxsplit=1)[0]
     return _LOOPBACK.sub("127.0.0.1", authority.lower())
-
-
-def _file_of(place: str) -> str:
-    return re.split(r":[ \d]", place, maxsplit=1)[0]

@@ -1,0 +1,44 @@
+import pytest
+
+from tests.cli.check.proxies.examples import check_example, check_files, expect, results
+
+ROUTE = "gateway-api/route.yaml"
+LAST = "        - {name: chat, port: 8000}\n"
+SECURITY_POLICY = """\
+kind: SecurityPolicy
+spec:
+  extAuth:
+    failOpen: {switch}
+    grpc: {{backendRefs: [{{name: {name}, port: 9000}}]}}
+"""
+INGRESS = """\
+kind: Ingress
+metadata:
+  annotations:
+    nginx.ingress.kubernetes.io/auth-url: http://gate/authz/forwarded
+    nginx.ingress.kubernetes.io/satisfy: any
+"""
+
+
+def test_a_rule_for_the_same_service_without_the_filter_is_a_failure(tmp_path):
+    edits = (LAST, LAST + "    - backendRefs: [{port: 8000, name: chat}]\n")
+    expect(tmp_path, ROUTE, edits, "failed", "- backendRefs", "the Service chat without asking")
+
+
+def test_a_rule_for_another_service_needs_no_filter(tmp_path):
+    rule = "    - backendRefs: [{name: docs, port: 8000}]\n"
+    assert results(check_example(tmp_path, ROUTE, LAST, LAST + rule)) == ["ok"]
+
+
+@pytest.mark.parametrize(
+    ("switch", "name", "expected"),
+    [("true", "epochgate", ["failed"]), ("false", "epochgate", ["ok"]), ("true", "login", [])],
+)
+def test_fail_open_of_envoy_gateway_is_a_failure_for_the_gate(tmp_path, switch, name, expected):
+    text = SECURITY_POLICY.format(switch=switch, name=name)
+    assert results(check_files(tmp_path, {"policy.yaml": text})) == expected
+
+
+def test_satisfy_any_in_an_ingress_is_a_failure(tmp_path):
+    [(result, text)] = check_files(tmp_path, {"ingress.yaml": INGRESS})
+    assert (result, text[:30]) == ("failed", "ingress.yaml:5: satisfy is any")
