@@ -91,7 +91,7 @@ peers:
 # Keeps the audit logs of pods that are gone. Gates log in with the Secret epochgate-log-store (key
 # token). They go on serving while the log store is away.
 logStore:
-  enabled: false
+  enabled: true
   # Age at which the log store deletes records. "0" keeps all of them.
   retention: 720h
   storage: {size: 50Gi, className: ""}
