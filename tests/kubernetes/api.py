@@ -173,7 +173,8 @@ class Api:
         """Return a Watch of this kind in all namespaces."""
         connection = self._connect(timeout=None)
         headers = {"Authorization": f"Bearer {self._token}"}
-        connection.request("GET", f"{self.path(kind)}?watch=1", headers=headers)
+        # Without a version, the server would wait for a notification that etcd 3.4 does not send.
+        connection.request("GET", f"{self.path(kind)}?watch=1&resourceVersion=0", headers=headers)
         return Watch(connection)
 
     def close(self):
@@ -195,6 +196,7 @@ class Watch:
             for line in response:
                 if line.endswith(b"\n"):
                     event = json.loads(line)
+                    assert event["type"] != "ERROR", event["object"]
                     yield event["type"], event["object"]
         self._connection.close()
 

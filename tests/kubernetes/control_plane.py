@@ -51,6 +51,7 @@ class ControlPlane:
         self._processes = {}
         self._numbers = itertools.count(1)
         self.api = None
+        self.first_in_path = []  # folders with stand-ins for programs
 
     def __enter__(self):
         try:
@@ -154,13 +155,14 @@ class ControlPlane:
     @property
     def environment(self):
         """Variables with which kubectl, helm and epochgate find this cluster and each other."""
+        folders = [*self.first_in_path, Path(sys.executable).parent, programs.search_path()]
         return os.environ | {
             "KUBECONFIG": str(self.kubeconfig),
             "KUBECACHEDIR": str(self.folder / "cache"),
             "HELM_CACHE_HOME": str(self.folder / "helm"),
             "HELM_CONFIG_HOME": str(self.folder / "helm"),
             "HELM_DATA_HOME": str(self.folder / "helm"),
-            "PATH": os.pathsep.join([str(Path(sys.executable).parent), programs.search_path()]),
+            "PATH": os.pathsep.join(map(str, folders)),
         }
 
     def run(self, *command, given=None, check=True, cwd=None):
