@@ -183,6 +183,7 @@ def _sidecar_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
         yield "reason", f"{value['reason']} {value.get('title') or ''}".strip()
     if value.get("causes"):
         yield "causes", " ".join(value["causes"])
+    yield from ((f"authz {name}", where) for name, where in (value.get("authz") or {}).items())
     lease = value.get("lease") or {}
     yield "lease left", f"{lease['left_ms']} ms" if lease else None
     yield "lease from peers", " ".join(lease["peers"]) if lease else None

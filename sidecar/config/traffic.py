@@ -122,7 +122,8 @@ class Proxy:
     """Settings of the data plane.
 
     Attributes:
-        inbound: Where clients connect, or are redirected to.
+        inbound: Where clients connect, or are redirected to; None if the sidecar only answers
+            authorization requests.
         upstream: The only upstream that may be reached; None: any signed one. Requests whose signed
             route leads to another address are denied with `EG303`.
         transparent: Whether connections are redirected here by `epochgate intercept`. Then the port
@@ -145,9 +146,11 @@ class Proxy:
             None: such bodies are not stored.
         body_reserve_bytes: Disk space that stored bodies leave free. The default is three segments
             of the audit log, which warns when there is room for less than two.
+        authz_http: Where other proxies send authorization requests over HTTP, or None.
+        authz_grpc: Where Envoy sends authorization requests over gRPC, or None.
     """
 
-    inbound: Address | UnixAddress
+    inbound: Address | UnixAddress | None
     upstream: Address | None = None
     transparent: bool = False
     limits: Limits = Limits()
@@ -161,3 +164,11 @@ class Proxy:
     body_reserve_bytes: int = 3 * 64 * 1024 * 1024
     mirror: bool = False
     records_traceparent: bool = False
+    authz_http: Address | UnixAddress | None = None
+    authz_grpc: Address | UnixAddress | None = None
+
+    @property
+    def authz(self) -> dict[str, Address | UnixAddress]:
+        """The addresses that are set in `listen.authz`, by protocol."""
+        addresses = {"http": self.authz_http, "grpc": self.authz_grpc}
+        return {protocol: where for protocol, where in addresses.items() if where is not None}

@@ -114,7 +114,8 @@ class PermitDeadline:
 
     def in_time(self) -> bool:
         """Return whether the request may still start. Exempt requests always may."""
-        return self._not_after is None or check.in_time(self._not_after, read_clocks())
+        # A proxy that asks the sidecar passes on an empty header for an exempt request.
+        return not self._not_after or check.in_time(self._not_after, read_clocks())
 
 
 def problem_response(refusal: Refusal) -> tuple[list[tuple[str, str]], bytes]:

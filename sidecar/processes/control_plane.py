@@ -122,6 +122,7 @@ class ControlPlane:
             "service": parts.config.service,
             "instance": parts.identity.instance,
             "mirror": parts.config.proxy.mirror,
+            "authz": {name: str(where) for name, where in parts.config.proxy.authz.items()},
             "peers": parts.observer.peers(),
             **parts.observer.diagnosis.state(),
             **self.data_plane.state(),

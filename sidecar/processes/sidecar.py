@@ -4,19 +4,17 @@ import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from sidecar import clock, signer
+from sidecar import signer
 from sidecar.config import read
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.processes import sidecar_with_workers
 from sidecar.processes.control_plane import GateParts, run_control_plane
+from sidecar.processes.data_plane.servers import Servers, log_addresses
 from sidecar.processes.parts import audit_log, parent_keys
 from sidecar.processes.parts.fence_key import fence_signer, make_key, write_key
-from sidecar.processes.parts.shutdown import drain, port_error
+from sidecar.processes.parts.shutdown import drain
 from sidecar.processes.reporting.gate_report import WorkerFaults
-from sidecar.processes.system import fd_limit
 from sidecar.processes.system.signals import Shutdown
-from sidecar.proxy.server import Server
-from sidecar.telemetry import logs
 
 
 async def run_sidecar(path: Path) -> None:
@@ -39,7 +37,7 @@ async def run_sidecar(path: Path) -> None:
 
 
 class LocalDataPlane:
-    """The data plane of a sidecar with one process: a server beside the control plane."""
+    """The data plane of a sidecar with one process: its servers beside the control plane."""
 
     def __init__(self, parts: GateParts) -> None:
         config = parts.config
@@ -47,12 +45,11 @@ class LocalDataPlane:
         self.log_folders: Mapping[str, Path] = {}
         self._parts = parts
         self._fence_key = make_key(config.fence_key_file)
-        proxy = fd_limit.fit_connections(config.proxy, parts.log)
         keys = parent_keys.load_parent_keys(config.parent_key_file)
-        self._server = Server(
-            proxy, parts.gate, clock.now, parts.audit_log.recorder, parts.observer,
-            fence_signer(self._fence_key), tokens=parent_keys.make_tokens(keys, config),
-            records_clients=config.audit.client_address,
+        self._server = Servers(
+            config, parts.gate, parts.audit_log.recorder, parts.observer, parts.log,
+            fence=fence_signer(self._fence_key), tokens=parent_keys.make_tokens(keys, config),
+            socks={},
         )  # fmt: skip
 
     def on_snapshot(self, snapshot: Snapshot) -> None:
@@ -80,14 +77,11 @@ class LocalDataPlane:
         """Accept requests until the process is asked to end, then drain.
 
         Raises:
-            StartError: the inbound port or the fence key cannot be used.
+            StartError: a port or the fence key cannot be used.
         """
         config, log = self._parts.config, self._parts.log
-        try:
-            await self._server.start()
-        except OSError as error:
-            raise port_error(config.proxy, error) from None
+        await self._server.start()
         write_key(config.fence_key_file, self._fence_key)
-        log.info(logs.LISTENING, address=str(self._server.address))
+        log_addresses(log, self._server.addresses)
         await shutdown.requested.wait()
         await drain(self._server, self._parts.gate, config.drain, log, shutdown)

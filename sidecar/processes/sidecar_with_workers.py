@@ -18,31 +18,28 @@
 
 import asyncio
 import os
-import socket
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from typing import NamedTuple
 
 from sidecar import shared_memory
 from sidecar.config.keys import WORKERS_MAX
 from sidecar.config.read import Loaded
-from sidecar.config.sections import Address, SidecarConfig, UnixAddress
+from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot
 from sidecar.core.log import checkpoint
 from sidecar.core.reason import Reason
 from sidecar.processes import worker_config
 from sidecar.processes.control_plane import GateParts, run_control_plane
+from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND, log_addresses
+from sidecar.processes.data_plane.shared_ports import SharedPorts
 from sidecar.processes.parts import parent_keys
-from sidecar.processes.parts.fence_key import fence_key
-from sidecar.processes.parts.shutdown import port_error
 from sidecar.processes.reporting.gate_report import WorkerFaults
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.processes.system import cpu_count
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.worker_config import WorkerConfig
 from sidecar.processes.worker_supervisor import WorkerSupervisor
-from sidecar.proxy.listener import open_sockets
 from sidecar.telemetry import logs
 from sidecar.telemetry.aggregation import Figures
 
@@ -105,53 +102,6 @@ def _create_shared_memory() -> tuple[int, shared_memory.Writer]:
         raise StartError(f"shared memory: {details}") from None
 
 
-class InboundPort:
-    """The listening sockets, and the fence key that the service knows.
-
-    Two sidecars must not share them. The key is created only after the sockets are open. If workers
-    outlive their control plane, they keep the port until their leases expire, and the service must
-    keep their key during that time.
-    """
-
-    def __init__(self, config: SidecarConfig) -> None:
-        self._config = config
-        self.sockets = list[socket.socket]()
-        self.fence_key: bytes | None = None
-
-    @property
-    def address(self) -> Address | UnixAddress:
-        """Return the address in use."""
-        configured = self._config.proxy.inbound
-        if isinstance(configured, UnixAddress):
-            return configured
-        return Address(*self.sockets[0].getsockname()[:2])
-
-    def open(self) -> None:
-        """Listen, then create the key.
-
-        Raises:
-            StartError: the port is taken, or the key cannot be written.
-        """
-        try:
-            self.sockets = open_sockets(self._config.proxy)
-        except OSError as error:
-            raise port_error(self._config.proxy, error) from None
-        self.fence_key = fence_key(self._config.fence_key_file)
-
-    def close(self) -> None:
-        """Close the sockets and delete the file of a Unix socket.
-
-        Another call does nothing, because the next sidecar may have created the same file.
-        """
-        configured = self._config.proxy.inbound
-        if self.sockets and isinstance(configured, UnixAddress):
-            with suppress(OSError):
-                configured.path.unlink()
-        for sock in self.sockets:
-            sock.close()
-        self.sockets = []
-
-
 class WorkerPool:
     """The data plane of a sidecar with several processes.
 
@@ -169,7 +119,7 @@ class WorkerPool:
         self._parts = parts
         self._memory = memory
         self._snapshots = snapshots
-        self._port = InboundPort(config)
+        self._ports = SharedPorts(config)
         self._is_ending = False
         keys = parent_keys.load_parent_keys(config.parent_key_file)
         self._parent_keys = tuple(key.hex() for key in keys)
@@ -187,7 +137,7 @@ class WorkerPool:
         return checkpoint.origin(parts.trust.domain, f"{parts.identity.instance}-worker-{index}")
 
     def _worker_config(self, index: int, reports: int) -> WorkerConfig:
-        fence = self._port.fence_key
+        fence = self._ports.fence_key
         return WorkerConfig(
             index=index,
             origin=self._log_origin(index),
@@ -197,7 +147,8 @@ class WorkerPool:
             parent_keys=self._parent_keys,
             snapshots=self._memory,
             reports=reports,
-            socks=tuple(sock.fileno() for sock in self._port.sockets),
+            socks=self._ports.descriptors(INBOUND),
+            authz_socks=self._ports.descriptors(AUTHZ_HTTP),
         )
 
     @property
@@ -245,20 +196,20 @@ class WorkerPool:
         """Listen and keep the workers running until the process is asked to end, then drain them.
 
         Raises:
-            StartError: the inbound port or the fence key cannot be used.
+            StartError: a port or the fence key cannot be used.
         """
         try:
-            self._port.open()
+            self._ports.open()
             self.on_snapshot(self._parts.gate.snapshot)
             async with asyncio.TaskGroup() as tasks:
                 running = [tasks.create_task(worker.run()) for worker in self._workers]
-                self._parts.log.info(logs.LISTENING, address=str(self._port.address))
+                log_addresses(self._parts.log, self._ports.addresses)
                 await shutdown.requested.wait()
                 await self._drain(running, shutdown)
         finally:
             for worker in self._workers:
                 worker.kill()
-            self._port.close()
+            self._ports.close()
 
     async def _drain(self, running: Sequence["asyncio.Task[None]"], shutdown: Shutdown) -> None:
         """Let every worker drain. They still get snapshots, so that running exchanges can end."""
@@ -271,8 +222,8 @@ class WorkerPool:
         await shutdown.unless_hurried(asyncio.wait(running, timeout=settings.delay_ms / 1000))
         self._parts.gate.place_hold(Hold(Reason.DRAINING, HoldKind.PASSING))
         # The workers no longer accept. Close the port, so that new clients are refused instead of
-        # waiting in the backlog.
-        self._port.close()
+        # waiting in the backlog. Authorization requests are denied until the workers end.
+        self._ports.close(INBOUND)
         limit_s = settings.timeout_ms / 1000 + GRACE_S
         await shutdown.unless_hurried(asyncio.wait(running, timeout=limit_s))
         if shutdown.hurried:

@@ -27,6 +27,7 @@ from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.gate import Gate, closed_reason
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.reason import ProtocolError
+from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND, Servers
 from sidecar.processes.parts import audit_log, parent_keys
 from sidecar.processes.parts import shutdown as serving
 from sidecar.processes.parts.audit_log import AuditLog
@@ -34,10 +35,9 @@ from sidecar.processes.parts.fence_key import fence_signer
 from sidecar.processes.parts.state_changes import StateChangeWatcher
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import fd_limit, signals
+from sidecar.processes.system import signals
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.worker_config import HURRY, REPORT_S, WorkerConfig, WorkerStatus, receive
-from sidecar.proxy.server import Server
 from sidecar.signer import KeyFileError
 from sidecar.telemetry import aggregation, logs
 from sidecar.telemetry.logs import Log
@@ -128,13 +128,13 @@ class Worker:
         self.state_changes = StateChangeWatcher(self.audit_log.recorder, observer)
         key = None if worker_config.fence_key is None else bytes.fromhex(worker_config.fence_key)
         parent_key_bytes = [bytes.fromhex(key) for key in worker_config.parent_keys]
-        socks = [socket.socket(fileno=number) for number in worker_config.socks]
-        self.server = Server(
-            fd_limit.fit_connections(config.proxy, self.log), self.gate, clock.now,
-            self.audit_log.recorder,
-            observer, fence_signer(key), tokens=parent_keys.make_tokens(parent_key_bytes, config),
-            socks=socks,
-            records_clients=config.audit.client_address,
+        socks = {
+            INBOUND: [socket.socket(fileno=number) for number in worker_config.socks],
+            AUTHZ_HTTP: [socket.socket(fileno=number) for number in worker_config.authz_socks],
+        }
+        self.server = Servers(
+            config, self.gate, self.audit_log.recorder, observer, self.log, fence=fence_signer(key),
+            tokens=parent_keys.make_tokens(parent_key_bytes, config), socks=socks,
         )  # fmt: skip
         observers += [
             self.server.gate_changed,
@@ -205,10 +205,7 @@ async def run_worker(channel: socket.socket) -> None:
     channel.setblocking(False)  # noqa: FBT003 (its one argument)
     # read the snapshot first, so that no early request is denied without need
     worker.snapshots.start()
-    try:
-        await worker.server.start()
-    except OSError as error:
-        raise serving.port_error(worker.config.proxy, error) from None
+    await worker.server.start()
     try:
         async with asyncio.TaskGroup() as tasks:
             audit_task = tasks.create_task(worker.audit_log.run())

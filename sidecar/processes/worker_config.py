@@ -35,7 +35,8 @@ class WorkerConfig(msgspec.Struct, frozen=True):
         parent_keys: Keys of parent decisions at the start of the sidecar, hex.
         snapshots: Descriptor of the shared memory with snapshots.
         reports: Descriptor of the shared memory for status reports.
-        socks: Descriptors of the listening sockets.
+        socks: Descriptors of the listening sockets of `listen.inbound`.
+        authz_socks: Descriptors of the listening sockets of `listen.authz.http`.
     """
 
     index: int
@@ -47,6 +48,7 @@ class WorkerConfig(msgspec.Struct, frozen=True):
     snapshots: int
     reports: int
     socks: tuple[int, ...]
+    authz_socks: tuple[int, ...] = ()
 
     @property
     def config(self) -> SidecarConfig:

@@ -110,7 +110,8 @@ class WorkerSupervisor:
         try:
             self._reader = shared_memory.Reader(reports)
             config = self._make_config(self.index, reports)
-            descriptors = (theirs.fileno(), reports, config.snapshots, *config.socks)
+            socks = (*config.socks, *config.authz_socks)
+            descriptors = (theirs.fileno(), reports, config.snapshots, *socks)
             worker_config.send(ours, config)
             ours.setblocking(False)  # noqa: FBT003 (its one argument)
             self._channel = ours

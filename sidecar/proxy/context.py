@@ -255,7 +255,7 @@ class ProxyContext:
     ) -> bytes:
         """Return the header lines that the upstream gets with a permitted request."""
         headers, raw_id = self.headers_for(permit.snapshot), decision_id.encode()
-        permit.token = self._token_header(permit.snapshot, decision_id, "permit", now)
+        permit.token = self.token_header(permit.snapshot, decision_id, "permit", now)
         lines = b"%b%b\r\n%b" % (headers.upstream, raw_id, permit.token)
         if self.fence is None:
             return lines
@@ -275,10 +275,10 @@ class ProxyContext:
         return local_reply.encode_reply(
             why.reason, why.snapshot, decision_id, now, method, keep_alive=keep, receipt=receipt,
             message=why.message,
-            token_header=self._token_header(why.snapshot, decision_id, "deny", now),
+            token_header=self.token_header(why.snapshot, decision_id, "deny", now),
         )  # fmt: skip
 
-    def _token_header(
+    def token_header(
         self, snapshot: Snapshot, decision_id: str | None, verdict: Verdict, now: Now
     ) -> bytes:
         """Return the header with a token for the next gate, or b"" if no rule uses them."""

@@ -140,6 +140,7 @@ class Listener:
     """
 
     def __init__(self, settings: Proxy, socks: Sequence[socket.socket] = ()) -> None:
+        assert settings.inbound is not None
         self._settings = settings
         self._given = socks
         self._servers: list[asyncio.Server] = []
@@ -193,6 +194,7 @@ def open_sockets(settings: Proxy) -> list[socket.socket]:
         OSError: The address can't be bound.
     """
     where = settings.inbound
+    assert where is not None
     if isinstance(where, UnixAddress):
         return [_open_unix(where)]
     if settings.transparent and where.host == "::":

@@ -39,7 +39,12 @@ def retry_after_s(decision_id: str | None) -> int:
 
 
 def problem(
-    reason: Reason, snapshot: Snapshot, decision_id: str | None, now: Now, message: str = ""
+    reason: Reason,
+    snapshot: Snapshot,
+    decision_id: str | None,
+    now: Now,
+    message: str = "",
+    status: int = 0,
 ) -> bytes:
     """Return the JSON body of a response.
 
@@ -49,6 +54,7 @@ def problem(
         decision_id: The ID of the audit record, or None if there is none.
         now: The current time.
         message: The message that the policy sets for this reason, or "".
+        status: The status of the response, if it is not that of the reason.
     """
     ending = f": {message}" if message else "."
     is_upstream = reason in UPSTREAM_REASONS
@@ -57,7 +63,7 @@ def problem(
         {
             "type": reason.urn,
             "title": reason.title,
-            "status": reason.status,
+            "status": status or reason.status,
             "detail": f"{start}: {reason.slug} ({reason.code}){ending}",
             "instance": f"urn:epochgate:decision:{decision_id}" if decision_id else None,
             "reason": reason.code,
@@ -108,7 +114,8 @@ def encode_reply(
         b"content-length: %d\r\n" % len(body),
         b"cache-control: no-store\r\n",
         f"date: {formatdate(now.wall / 1000, usegmt=True)}\r\n".encode(),
-        _headers(reason, snapshot, decision_id),
+        denial_headers(reason, snapshot, decision_id),
+        METHODS_HEADER if reason is Reason.METHOD_NOT_ALLOWED else b"",
         receipt_header(receipt),
         token_header,
         b"" if keep_alive else serializer.CLOSE,
@@ -123,7 +130,8 @@ def receipt_header(receipt: bytes) -> bytes:
     return b"x-epochgate-receipt: " + receipt + b"\r\n" if receipt else b""
 
 
-def _headers(reason: Reason, snapshot: Snapshot, decision_id: str | None) -> bytes:
+def denial_headers(reason: Reason, snapshot: Snapshot, decision_id: str | None) -> bytes:
+    """Return the header lines that say why a request failed, and whether to try it again."""
     origin = b"upstream" if reason in UPSTREAM_REASONS else b"gate"
     lines = [b"x-epochgate-origin: " + origin + b"\r\n"]
     lines.append(f"x-epochgate-decision: deny\r\nx-epochgate-reason: {reason.code}\r\n".encode())
@@ -134,8 +142,6 @@ def _headers(reason: Reason, snapshot: Snapshot, decision_id: str | None) -> byt
     if reason.retryable:
         lines.append(b"retry-after: %d\r\n" % retry_after_s(decision_id))
     lines.append(b"x-should-retry: %b\r\n" % (b"true" if reason.retryable else b"false"))
-    if reason is Reason.METHOD_NOT_ALLOWED:
-        lines.append(METHODS_HEADER)
     return b"".join(lines)
 
 

@@ -36,6 +36,43 @@ DELIVERY_S = 0.5  # time for clients to read the reply or event that ends their 
 TURN_LINES = 256  # chunk lines read in one turn of the event loop: about half a millisecond
 
 
+def make_context(
+    settings: sections.Proxy,
+    gate: Gate,
+    clock: Clock,
+    recorder: Recorder,
+    observer: Observer,
+    fence: FenceSigner | None = None,
+    *,
+    tokens: DecisionTokens | None = None,
+    records_clients: bool = False,
+) -> ProxyContext:
+    """Return what all connections of one listener share. The arguments are those of `Server`."""
+    limits = settings.limits
+    return ProxyContext(
+        limits=limits,
+        timeouts=settings.timeouts,
+        gate=gate,
+        clock=clock,
+        recorder=recorder,
+        observer=observer,
+        fence=fence,
+        tokens=tokens,
+        pool=UpstreamPool(settings, clock),
+        inbound=Inbound(settings),
+        half_close=settings.half_close,
+        records_traceparent=settings.records_traceparent,
+        client_addresses=ClientAddresses(settings.forwarded_for, recorded=records_clients),
+        body_files=BodyFiles.from_settings(settings),
+        request_parser=MirrorParser(limits) if settings.mirror else RequestParser(limits),
+        response_parser=ResponseParser(limits),
+        request_body_limits=BodyLimits(
+            limits.chunk_line_bytes, limits.trailer_bytes, limits.body_bytes, TURN_LINES
+        ),
+        response_body_limits=BodyLimits(limits.chunk_line_bytes, limits.trailer_bytes),
+    )
+
+
 class Server:
     """The data plane of one process.
 
@@ -65,34 +102,16 @@ class Server:
         records_clients: bool = False,
     ) -> None:
         limits = settings.limits
-        self._pool = UpstreamPool(settings, clock)
         self._connections: Connections[DownstreamConnection] = Connections(limits.connections)
         self._listener = Listener(settings, socks)
         self._tick_timer: asyncio.TimerHandle | None = None
         self._expiry_timer: asyncio.TimerHandle | None = None
         self._last_snapshot = gate.snapshot
-        self._context = ProxyContext(
-            limits=limits,
-            timeouts=settings.timeouts,
-            gate=gate,
-            clock=clock,
-            recorder=recorder,
-            observer=observer,
-            fence=fence,
-            tokens=tokens,
-            pool=self._pool,
-            inbound=Inbound(settings),
-            half_close=settings.half_close,
-            records_traceparent=settings.records_traceparent,
-            client_addresses=ClientAddresses(settings.forwarded_for, recorded=records_clients),
-            body_files=BodyFiles.from_settings(settings),
-            request_parser=MirrorParser(limits) if settings.mirror else RequestParser(limits),
-            response_parser=ResponseParser(limits),
-            request_body_limits=BodyLimits(
-                limits.chunk_line_bytes, limits.trailer_bytes, limits.body_bytes, TURN_LINES
-            ),
-            response_body_limits=BodyLimits(limits.chunk_line_bytes, limits.trailer_bytes),
-        )
+        self._context = make_context(
+            settings, gate, clock, recorder, observer, fence, tokens=tokens,
+            records_clients=records_clients,
+        )  # fmt: skip
+        self._pool = self._context.pool
 
     @property
     def connections(self) -> int:

@@ -151,7 +151,8 @@ class Stats:
             self.ended["deny"] += record.decision == "deny"
         elif isinstance(record, OutcomeRecord):
             self.ended[record.outcome] += 1
-            self.buckets[_bucket(record.dur_us)] += 1
+            if not record.is_delegated:
+                self.buckets[_bucket(record.dur_us)] += 1
         for code, count in counted_denials.denials_in(record).items():
             if reason in (None, code):
                 self.decisions["deny", code, ""] += count

@@ -13,6 +13,7 @@ Context.
 import hashlib
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from http import HTTPStatus
 from pathlib import Path
 
 from google.protobuf.message import DecodeError  # type: ignore[import-untyped]
@@ -32,7 +33,7 @@ from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.http_post import HttpPost
 from sidecar.config import sections
 from sidecar.core.instant import NS_PER_MS, NS_PER_US
-from sidecar.core.log.record import DecisionRecord
+from sidecar.core.log.record import AUTHZ_ANNOTATION, DecisionRecord
 from sidecar.core.reason import BY_CODE, Reason
 
 INTERRUPTED = "interrupted"  # the outcome of a request whose process was killed
@@ -101,6 +102,8 @@ def _span(log: str, request: EndedRequest) -> Span:
         ended, status = str(outcome.outcome), outcome.status
     elif decision is not None and decision.decision == "deny":
         ended, status = "deny", 0 if reason is None else reason.status
+        if AUTHZ_ANNOTATION in (decision.annotations or ()):
+            status = HTTPStatus.FORBIDDEN.value
     else:
         ended, status, reason = INTERRUPTED, 0, None
     error = _error_type(ended, reason, status)

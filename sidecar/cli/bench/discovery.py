@@ -41,6 +41,9 @@ def gated_side(config: SidecarConfig, file: Path, status_url: str | None) -> Sid
         CliError: it is not running.
     """
     status_url, inbound = status_url or local_url(config.status), config.proxy.inbound
+    if inbound is None:
+        problem = f"{file} has no listen.inbound, so this sidecar forwards no requests"
+        raise CliError(f"bench: {problem}; give the URL of your proxy as --gated", UNAVAILABLE)
     try:
         state = fetch_state(status_url)
     except CliError:

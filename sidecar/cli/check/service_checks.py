@@ -22,12 +22,21 @@ _ELSEWHERE = Finding(
     "skipped", "no sidecar with a route table runs on this machine",
     "On the machine or in the pod of a sidecar, run: epochgate check --config sidecar.yaml",
 )  # fmt: skip
+_ASKED_BY_PROXY = Finding(
+    "skipped", "with listen.authz, the proxy chooses the service and enforces the decisions",
+    "Make sure that the proxy asks for each route, and that only the proxy can reach the service.",
+)  # fmt: skip
 
 
 def service(deployment: Deployment) -> Iterator[Finding]:
     """The upstreams in the signed route table accept connections."""
     if _is_mirror(deployment):
         yield Finding("skipped", "the sidecar is a mirror, which needs no service")
+        return
+    if _only_authorizes(deployment):
+        yield Finding(
+            "skipped", "the sidecar has no listen.inbound; a proxy connects to the service"
+        )
         return
     if not (upstreams := _upstreams(deployment)):
         yield _ELSEWHERE
@@ -61,6 +70,10 @@ def ways_around(deployment: Deployment) -> Iterator[Finding]:
             "After the trial, remove `listen.mirror` and restart the sidecar.",
         )  # fmt: skip
         return
+    if (deployment.local_state or {}).get("authz"):
+        yield _ASKED_BY_PROXY
+    if _only_authorizes(deployment):
+        return
     if not (upstreams := _upstreams(deployment)):
         yield _ELSEWHERE
     for address in upstreams:
@@ -69,6 +82,12 @@ def ways_around(deployment: Deployment) -> Iterator[Finding]:
 
 def _is_mirror(deployment: Deployment) -> bool:
     return bool((deployment.local_state or {}).get("mirror"))
+
+
+def _only_authorizes(deployment: Deployment) -> bool:
+    sidecar = deployment.files.sidecar
+    is_running = deployment.local_state is not None
+    return is_running and sidecar is not None and sidecar.proxy.inbound is None
 
 
 def _upstreams(deployment: Deployment) -> list[Address]:

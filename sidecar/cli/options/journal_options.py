@@ -110,8 +110,11 @@ def _record_fields(entry: Record) -> Iterator[str]:
     if isinstance(entry, OutcomeRecord):
         yield f"outcome {entry.outcome}"
         yield from _reason_name(entry.reason)
-        yield f"status={entry.status}"
-        yield f"ms={entry.dur_us / 1000:.1f}"
+        if entry.is_delegated:
+            yield "delegated"
+        else:
+            yield f"status={entry.status}"
+            yield f"ms={entry.dur_us / 1000:.1f}"
         yield f"id={entry.decision_id}"
         return
     if isinstance(entry, StateChangeRecord):

@@ -147,7 +147,7 @@ def _check_partial_halts(
     reason = partial_halts.check_request(routes, route.name, head)
     if reason is None:
         return None
-    if reason is Reason.POLICY_DENY and epoch is not None and _is_observe_mode(snapshot):
+    if reason is Reason.POLICY_DENY and epoch is not None and is_observe_mode(snapshot):
         enforced = partial_halts.without_budgets(epoch, policy)
         reason = enforced.check_request(routes, route.name, head)
         if reason is None:
@@ -195,7 +195,7 @@ def _check_parent(snapshot: Snapshot, route: Route, head: RequestHead) -> Permit
     if reason is None:
         return None
     is_policy_requirement = reason is Reason.PARENT_DENIED and not snapshot.parent_required
-    if is_policy_requirement and _is_observe_mode(snapshot):
+    if is_policy_requirement and is_observe_mode(snapshot):
         return Permit(snapshot, route, None, reason)
     return Denial(reason, snapshot)
 
@@ -204,7 +204,7 @@ def _deny_or_observe(
     snapshot: Snapshot, route: Route, rule: Rule | None, verdict: PolicyVerdict | None = None
 ) -> Permit | Denial:
     """Deny a request that the policy does not permit, or permit it in the mode `observe`."""
-    if _is_observe_mode(snapshot):
+    if is_observe_mode(snapshot):
         return Permit(snapshot, route, rule, Reason.POLICY_DENY)
     return Denial(Reason.POLICY_DENY, snapshot, rule, verdict)
 
@@ -222,12 +222,12 @@ def _evaluate_policy(
     reason = verdict.reason
     if reason is None:
         return Permit(snapshot, route, verdict.rule, None, verdict)
-    if reason is not Reason.INTERNAL_ERROR and _is_observe_mode(snapshot):
+    if reason is not Reason.INTERNAL_ERROR and is_observe_mode(snapshot):
         return Permit(snapshot, route, verdict.rule, reason, verdict)
     return Denial(reason, snapshot, verdict.rule, verdict)
 
 
-def _is_observe_mode(snapshot: Snapshot) -> bool:
+def is_observe_mode(snapshot: Snapshot) -> bool:
     """Return whether the epoch of the lease or the policy that it names has the mode `observe`."""
     lease, epoch, policy = snapshot.lease, snapshot.epoch, snapshot.policy
     if lease is None or epoch is None or lease.epoch_sha256 != epoch.sha256:
@@ -250,7 +250,7 @@ def closed_reason(snapshot: Snapshot, now: Now) -> Reason | None:
 def same_decisions(one: Snapshot, other: Snapshot) -> bool:
     """Return whether two snapshots differ at most in their leases and holds."""
     same = _same_rules(one, other) and one.partial_halts is other.partial_halts
-    return same and _is_observe_mode(one) == _is_observe_mode(other)
+    return same and is_observe_mode(one) == is_observe_mode(other)
 
 
 def _same_rules(one: Snapshot, other: Snapshot) -> bool:
@@ -275,7 +275,7 @@ def recheck(snapshot: Snapshot, permit: Permit, head: RequestHead, now: Now) -> 
         holds = tuple(hold for hold in snapshot.holds if hold.reason is not Reason.DRAINING)
         snapshot = replace(snapshot, holds=holds)
     before = permit.snapshot
-    if _same_rules(snapshot, before) and (permit.observed is None or _is_observe_mode(snapshot)):
+    if _same_rules(snapshot, before) and (permit.observed is None or is_observe_mode(snapshot)):
         closed, partial_halts = closed_reason(snapshot, now), snapshot.partial_halts
         if partial_halts is None or partial_halts is before.partial_halts or snapshot.holds:
             return closed

@@ -35,6 +35,7 @@ VERSION = 1
 MAX_BYTES = 60_000  # bytes; below the 65,535 of a C2SP entry bundle
 PATH_MAX_BYTES = 512  # longer paths are truncated in the record; the request is not changed
 FIRST_PREV = "0" * 64
+AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
 
 BootId = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{16}\Z")]  # 8 random bytes per process
 OutcomeKind = Literal["permit", "abort", "error", "late"]
@@ -112,11 +113,15 @@ class OutcomeRecord(Strict, frozen=True):
     failed. It is `late` if the process was paused and wrote to the upstream after the lease had
     ended. In that case the upstream connection was closed and nothing was relayed.
 
+    If another proxy carries the request (`listen.authz`), the outcome `permit` has the status 0 and
+    says only that the proxy got the permit. `late` says that the proxy may have got it too late.
+
     Attributes:
         dur_us: Time from the decision to the end of the request, in microseconds.
         reason: Reason for the outcome; null if the response was relayed completely or the client
             left.
-        sent: Whether any part of the request was written to the upstream.
+        sent: Whether any part of the request was written to the upstream, or another proxy got the
+            permit.
         status: HTTP status that the client received; 0 if it received none.
     """
 
@@ -134,6 +139,11 @@ class OutcomeRecord(Strict, frozen=True):
     ts: Count
     type: Literal["outcome"]
     v: Literal[1]
+
+    @property
+    def is_delegated(self) -> bool:
+        """Whether another proxy got the permit, so that status and duration are unknown."""
+        return self.outcome == "permit" and not self.status
 
 
 StateType = Literal[

@@ -7,24 +7,41 @@ waits up to `drain.timeout` for running ones. A second request to end cuts both 
 
 import asyncio
 import errno
+from typing import Protocol
 
-from sidecar.config.sections import Drain, Proxy
+from sidecar.config.sections import Address, Drain, UnixAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.reason import Reason
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.processes.system.signals import Shutdown
-from sidecar.proxy.server import Server
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
 
-def port_error(settings: Proxy, error: OSError) -> StartError:
-    """Return the error for an inbound port that cannot be opened."""
-    details = f"{system_message(error)}; change spec.listen.inbound"
+class Server(Protocol):
+    """The data plane of a process; see `proxy.server.Server`."""
+
+    def begin_drain(self) -> None:
+        """Ask clients to connect elsewhere."""
+
+    def stop_accepting(self) -> None:
+        """Stop listening. Running exchanges continue."""
+
+    async def wait_idle(self, timeout_ms: int) -> bool:
+        """Wait until no exchange is running. Return False if some still are after `timeout_ms`."""
+        ...
+
+    async def close(self) -> None:
+        """Cut the remaining exchanges, and close everything."""
+
+
+def port_error(key: str, address: Address | UnixAddress, error: OSError) -> StartError:
+    """Return the error for a port that cannot be opened; `key` is its key below `spec.listen`."""
+    details = f"{system_message(error)}; change spec.listen.{key}"
     if error.errno in (errno.EADDRINUSE, None):  # errors about Unix sockets have no number
         details += " or stop what listens there"
-    return StartError(f"inbound port: {settings.inbound}: {details}")
+    return StartError(f"{key} port: {address}: {details}")
 
 
 async def drain(server: Server, gate: Gate, settings: Drain, log: Log, shutdown: Shutdown) -> None:

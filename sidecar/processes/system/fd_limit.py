@@ -34,7 +34,7 @@ def fit_connections(settings: Proxy, log: Log) -> Proxy:
     descriptors, why = _raise_limit()
     if descriptors == resource.RLIM_INFINITY:
         return settings
-    connections_max = max_connections(descriptors, settings.warm_connections)
+    connections_max = max_connections(descriptors, settings.warm_connections, len(settings.authz))
     if connections_max < 1:
         details = "raise it (ulimit -n, LimitNOFILE=) or lower spec.warmConnections"
         raise StartError(f"file descriptors: {descriptors} are too few; {details}")
@@ -66,11 +66,13 @@ def _raise_limit() -> tuple[int, str]:
     return hard, "the limit of open files (ulimit -Hn, LimitNOFILE=)"
 
 
-def max_connections(descriptors: int, warm: int) -> int:
+def max_connections(descriptors: int, warm: int, authz_listeners: int = 0) -> int:
     """Return how many connections fit; 0 or less if the descriptors suffice for none.
 
     Args:
         descriptors: Number of files that the process may open.
         warm: Number of warm connections per upstream.
+        authz_listeners: Number of addresses in `listen.authz`. The limit applies to each of them.
     """
-    return (descriptors - RESERVED - DENIALS_MAX - UPSTREAMS * warm) // PER_CONNECTION
+    free = descriptors - RESERVED - DENIALS_MAX * (1 + authz_listeners) - UPSTREAMS * warm
+    return free // (PER_CONNECTION + authz_listeners)

@@ -18,7 +18,7 @@ from tests.proxy.world import MemoryObserver, MemoryRecorder
 
 
 def test_a_port_that_is_taken_is_named_with_what_to_do() -> None:
-    error = shutdown.port_error(Proxy(Address("127.0.0.1", 80)), OSError(98, "Address in use"))
+    error = shutdown.port_error("inbound", Address("127.0.0.1", 80), OSError(98, "Address in use"))
     assert str(error).startswith("inbound port: 127.0.0.1:80: Address in use; ")
     assert "spec.listen.inbound" in str(error)
 
@@ -37,5 +37,7 @@ async def test_a_drained_data_plane_holds_its_gate_and_accepts_no_connections() 
 
 
 def test_a_port_that_fails_for_another_cause_is_not_blamed_on_another_process() -> None:
-    error = shutdown.port_error(Proxy(Address("127.0.0.1", 80)), OSError(13, "Permission denied"))
+    error = shutdown.port_error(
+        "inbound", Address("127.0.0.1", 80), OSError(13, "Permission denied")
+    )
     assert str(error).endswith("Permission denied; change spec.listen.inbound")

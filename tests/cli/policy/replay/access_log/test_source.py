@@ -185,7 +185,7 @@ def test_a_command_line_needs_one_kind_of_log_and_an_access_log_needs_a_policy(o
 
 @pytest.mark.parametrize("result", ["would_deny", "denied"])
 def test_an_audit_log_without_a_candidate_gives_the_same_report(tmp_path, monkeypatch, result):
-    monkeypatch.setattr(gate, "_is_observe_mode", lambda _: result == "would_deny")
+    monkeypatch.setattr(gate, "is_observe_mode", lambda _: result == "would_deny")
     requests = [request("POST", "/v1/chat"), request("GET", "/ops/1"), request("GET", "/other")]
     file = policy_file(tmp_path, "p", [CHAT, OPS])
     log = write_log(tmp_path / "audit", file, table_file(tmp_path), requests)

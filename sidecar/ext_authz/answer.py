@@ -1,0 +1,97 @@
+"""The answer to an authorization request, before it is encoded for HTTP or gRPC.
+
+* A permit contains all headers for the service, if need be with an empty value. Proxies overwrite
+  only the headers that an answer contains, so a client could otherwise set the others itself.
+* A denial has the headers and the body of a denial in the path, but its status is always 403.
+"""
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from sidecar.core.decision.gate import Denial, Permit
+from sidecar.core.decision.snapshot import CLOSED
+from sidecar.core.instant import BootNs, Now, WallMs
+from sidecar.core.reason import Reason
+from sidecar.core.request.head import RequestHead
+from sidecar.proxy import local_reply
+from sidecar.proxy.context import EXEMPT_HEADERS, ProxyContext
+from sidecar.proxy.http1.header_names import RESERVED
+
+DENIAL_STATUS = 403
+# With these two, a client could call the service directly until the lease ends.
+NOT_FOR_CLIENT = (b"x-epochgate-not-after", b"x-epochgate-fence")
+FOR_SERVICE = (
+    b"x-epochgate-decision", b"x-epochgate-decision-id", b"x-epochgate-epoch", b"x-epochgate-token",
+    *NOT_FOR_CLIENT,
+)  # fmt: skip
+
+_EMPTY = dict.fromkeys(FOR_SERVICE, b"")
+_PROBLEM_HEADERS = b"content-type: application/problem+json\r\ncache-control: no-store\r\n"
+
+
+class Answer(NamedTuple):
+    """What the proxy is told.
+
+    Attributes:
+        permits: Whether the proxy may forward the request.
+        headers: Values by name. A permit has all names of `FOR_SERVICE`.
+        body: The problem document of a denial.
+        to_remove: Headers of the client that must not reach the service.
+    """
+
+    permits: bool
+    headers: dict[bytes, bytes]
+    body: bytes = b""
+    to_remove: Sequence[bytes] = ()
+
+
+def foreign_names(head: RequestHead) -> list[bytes]:
+    """Return the reserved headers of a client that no permit overwrites."""
+    names = [
+        name
+        for name, _ in head.removed
+        if name not in _EMPTY and (name.replace(b"_", b"-") + b"-").startswith(RESERVED)
+    ]
+    return list(dict.fromkeys(names))
+
+
+def permit(
+    context: ProxyContext, decision: Permit, head: RequestHead, decision_id: str, now: Now
+) -> Answer:
+    """Return the answer for a recorded permit."""
+    lines = context.request_headers(decision, head, decision_id, now)
+    return _permitting(lines + context.response_headers(decision, decision_id), head)
+
+
+def exemption(head: RequestHead) -> Answer:
+    """Return the answer for an exempt target."""
+    return _permitting(EXEMPT_HEADERS, head)
+
+
+def denial(context: ProxyContext, why: Denial, decision_id: str | None, now: Now) -> Answer:
+    """Return the answer for a denial. `decision_id` is None if there is no record."""
+    lines = context.token_header(why.snapshot, decision_id, "deny", now)
+    if decision_id is not None:
+        lines += local_reply.receipt_header(context.recorder.receipt(decision_id))
+    return _denying(why, decision_id, now, lines)
+
+
+def _permitting(lines: bytes, head: RequestHead) -> Answer:
+    headers = _EMPTY | _by_name(lines)
+    unused = [name for name, value in headers.items() if not value]
+    return Answer(permits=True, headers=headers, to_remove=unused + foreign_names(head))
+
+
+def _denying(why: Denial, decision_id: str | None, now: Now, lines: bytes) -> Answer:
+    reason, snapshot = why.reason, why.snapshot
+    lines = _PROBLEM_HEADERS + local_reply.denial_headers(reason, snapshot, decision_id) + lines
+    body = local_reply.problem(reason, snapshot, decision_id, now, why.message, DENIAL_STATUS)
+    return Answer(permits=False, headers=_by_name(lines), body=body)
+
+
+def _by_name(lines: bytes) -> dict[bytes, bytes]:
+    return dict([line.split(b": ", 1) for line in lines.splitlines()])
+
+
+# The answer if even a denial cannot be made. It needs nothing that could fail at that time.
+LAST_RESORT = _denying(Denial(Reason.INTERNAL_ERROR, CLOSED), None, Now(BootNs(0), WallMs(0)), b"")

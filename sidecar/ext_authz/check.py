@@ -1,0 +1,341 @@
+"""One authorization request, from its first byte to its answer. Both protocols use this class.
+
+An adapter calls these methods in this order:
+
+1. `read_head`, and then `read_body` for each piece of the body. If one of them raises an exception,
+   or the adapter finds a fault itself, the adapter passes the exception to `refuse`.
+2. `decide`, which records the decision.
+3. `answer`, which checks the lease again. The adapter writes the result at once.
+4. `end`, which records the outcome of a permit and counts the request.
+
+The sidecar does not see the request after its answer. A permit therefore gets its outcome as soon
+as the proxy has it, with the status 0.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Sequence
+
+from sidecar.core.decision.gate import (
+    Decision,
+    Denial,
+    Exempt,
+    Permit,
+    closed_reason,
+    is_observe_mode,
+    recheck,
+)
+from sidecar.core.instant import NS_PER_MS, Now
+from sidecar.core.log.record import AUTHZ_ANNOTATION
+from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request import model_in_body
+from sidecar.core.request.head import Header, RequestHead
+from sidecar.core.rules.policy import PolicyVerdict
+from sidecar.ext_authz import answer, original_request
+from sidecar.ext_authz.answer import Answer
+from sidecar.ext_authz.original_request import PARTIAL_BODY, Source, UnclearRequestError
+from sidecar.proxy.context import RECORDED_OUTCOMES, Outcome, ProxyContext
+from sidecar.proxy.http1 import client_address
+from sidecar.proxy.http1.request_parser import BODILESS, ParsedRequest
+from sidecar.proxy.lingering_close import TRACEPARENT_BYTES
+
+log = logging.getLogger(__name__)
+
+DEADLINE_MS = 250  # half of the time after which the proxies of the examples give up
+FOREIGN_NAMES_MAX = 16  # the answer lists them, and a proxy fails if an answer is too large
+_FRAMING = (b"content-length", b"transfer-encoding")
+
+_NO_BODY_FROM_ENVOY = (
+    "the proxy did not send the body to the sidecar; set with_request_body in Envoy's ext_authz "
+    "filter, or includeRequestBodyInCheck in Istio"
+)
+_NO_BODY_FORWARDED = (
+    "the proxy did not send the body to the sidecar; set forwardBody in Traefik; behind nginx and "
+    "Caddy, forward requests to listen.inbound instead"
+)
+_PARTIAL_BODY = (
+    "the proxy sent only a part of the body to the sidecar; raise max_request_bytes in Envoy's "
+    "ext_authz filter, or maxRequestBytes in Istio"
+)
+
+
+class Check:
+    """One authorization request.
+
+    Args:
+        context: Shared by all requests of a listener.
+        source: How the proxy asks.
+
+    Attributes:
+        source: See above. The HTTP adapter sets it when it has read the path.
+    """
+
+    __slots__ = (
+        "_body_bytes", "_context", "_decision", "_decision_id", "_has_ended", "_is_durable",
+        "_is_sent", "_partial_marks", "_refusal", "_request", "_scanner", "_started_ns",
+        "_withdrawn", "source",
+    )  # fmt: skip
+
+    def __init__(self, context: ProxyContext, source: Source) -> None:
+        self.source = source
+        self._context = context
+        self._started_ns = context.clock().boot
+        self._request: ParsedRequest | None = None
+        self._partial_marks: list[bytes] = []  # the values of Envoy's header about the body
+        self._scanner: model_in_body.ModelScanner | None = None
+        self._body_bytes = 0
+        self._refusal: Denial | None = None
+        self._decision: Decision | None = None
+        self._decision_id: str | None = None
+        self._withdrawn: Denial | None = None  # answered instead of a recorded permit
+        self._is_durable = True
+        self._is_sent = False  # whether the adapter got a permit to write
+        self._has_ended = False
+        context.in_flight += 1
+
+    @property
+    def seconds_left(self) -> float:
+        """The time until the request has to be denied; negative if that time has passed."""
+        return self._left_ns(self._context.clock()) / 1e9
+
+    def _left_ns(self, now: Now) -> int:
+        return self._started_ns + DEADLINE_MS * NS_PER_MS - now.boot
+
+    # Reading the request.
+
+    def read_head(
+        self, method: bytes, target: bytes, headers: Sequence[Header], client: str = ""
+    ) -> ParsedRequest:
+        """Take the client's request; see `original_request.parse`.
+
+        `client` is the client's address for the record, or "".
+
+        Raises:
+            ProtocolError: The request is refused.
+        """
+        context = self._context
+        self._request = request = original_request.parse(context, method, target, headers)
+        head = request.head
+        if client:
+            head.annotations += ((client_address.ANNOTATION, client),)
+        if context.records_traceparent and request.trace is not None:
+            value = next(value for name, value in headers if name == b"traceparent").strip()
+            head.annotations += (("traceparent", value[:TRACEPARENT_BYTES].decode()),)
+        foreign = answer.foreign_names(head)
+        if len(foreign) > (0 if self.source is Source.FORWARDED else FOREIGN_NAMES_MAX):
+            raise UnclearRequestError(
+                "the request has x-epochgate-* headers that the proxy would pass on to the service"
+            )
+        self._partial_marks = [value for name, value in headers if name == PARTIAL_BODY]
+        if context.gate.snapshot.policy.model_max_bytes:
+            self._scanner = model_in_body.ModelScanner()
+        return request
+
+    def read_body(self, data: bytes) -> None:
+        """Take the next piece of the body.
+
+        Raises:
+            ProtocolError: The request is refused.
+        """
+        assert self._request is not None
+        self._body_bytes += len(data)
+        if self._body_bytes and self._request.head.method in BODILESS:
+            raise ProtocolError(Reason.REQUEST_MALFORMED, "body of a method that has none")
+        if 0 < self._context.limits.body_bytes < self._body_bytes:
+            raise ProtocolError(Reason.REQUEST_BODY_TOO_LARGE, "length")
+        if self._scanner is not None:
+            self._scanner.feed(data)
+
+    def refuse(self, error: Exception) -> None:
+        """Make `decide` deny the request, because reading it has failed."""
+        if not isinstance(error, ProtocolError):
+            log.error("a request was denied because of an internal error", exc_info=error)
+            self._refusal = Denial(Reason.INTERNAL_ERROR, self._context.gate.snapshot)
+            return
+        reason, verdict = error.reason, None
+        if isinstance(error, UnclearRequestError):
+            verdict = PolicyVerdict(reason, message=error.detail)
+        self._refusal = Denial(reason, self._context.gate.snapshot, None, verdict)
+        self._context.observer.on_malformed_request(reason)
+
+    # Deciding.
+
+    def decide(self) -> "asyncio.Future[None] | None":
+        """Decide, and record the decision. This raises no exception.
+
+        Returns:
+            None if `answer` can be called now. Under strict recording, a future that is done when
+            the permit is on the disk or the time is up.
+        """
+        try:
+            return self._decide_and_record()
+        except Exception as error:  # noqa: BLE001 (`refuse` logs it)
+            self.refuse(error)
+        if isinstance(self._decision, Permit):
+            self._withdrawn = self._refusal
+            return None
+        try:
+            self._decide_and_record()
+        except Exception:
+            log.exception("the denial after an internal error could not be recorded")
+            self._decision = self._refusal
+        return None
+
+    def _decide_and_record(self) -> "asyncio.Future[None] | None":
+        context, request = self._context, self._request
+        now = context.clock()
+        head = RequestHead(b"", b"", b"", ()) if request is None else request.head
+        head.annotations += ((AUTHZ_ANNOTATION, self.source.value),)
+        decision = self._refusal or self._ask_gate(now)
+        if not isinstance(decision, Exempt):
+            trace = None if request is None else request.trace
+            self._decision_id = context.recorder.record_decision(decision, head, trace, now)
+            if self._decision_id is None and isinstance(decision, Permit):
+                decision = Denial(Reason.AUDIT_UNWRITABLE, context.gate.snapshot)
+        self._decision = decision
+        if isinstance(decision, Permit):
+            snapshot = decision.snapshot
+            if snapshot.policy.audit_policy.strict or snapshot.profile.strict:
+                return self._wait_for_disk()
+        return None
+
+    def _ask_gate(self, now: Now) -> Decision:
+        context, request = self._context, self._request
+        assert request is not None
+        head, is_whole = request.head, self._has_whole_body(request)
+        if self.source is not Source.ENVOY_GRPC and not is_whole:
+            # These describe the authorization request. A rule must not take them for the client's.
+            head.removed = tuple(line for line in head.removed if line[0] not in _FRAMING)
+        is_empty = self.source is Source.ENVOY_GRPC and request.length == 0 and not self._body_bytes
+        head.has_body = head.method not in BODILESS and not is_empty
+        lacks_body = False
+        if head.has_body and context.gate.snapshot.policy.model_max_bytes:
+            lacks_body = not self._set_model(head, is_whole=is_whole)
+        decision = context.decide(head, None, now)
+        if not lacks_body or not isinstance(decision, Permit):
+            return decision
+        # With the body, the gate might have denied this request.
+        if is_observe_mode(decision.snapshot):
+            decision.observed = decision.observed or Reason.POLICY_DENY
+            return decision
+        message = f"the model can't be determined: {head.model_problem}"
+        verdict = PolicyVerdict(Reason.POLICY_DENY, message=message)
+        return Denial(Reason.POLICY_DENY, decision.snapshot, None, verdict)
+
+    def _has_whole_body(self, request: ParsedRequest) -> bool:
+        if not self._body_bytes or request.length not in (None, self._body_bytes):
+            return False
+        # Traefik sends a whole body or none, and no header about it.
+        is_traefik = self.source is Source.FORWARDED and not self._partial_marks
+        return is_traefik or self._partial_marks == [b"false"]
+
+    def _set_model(self, head: RequestHead, *, is_whole: bool) -> bool:
+        """Set the model of the request. Return False if that needs a body which is missing."""
+        head.model = b""
+        problem, scanner = model_in_body.type_problem(head.headers), self._scanner
+        if problem is None:
+            if scanner is None or not is_whole:
+                is_envoy = self.source is not Source.FORWARDED
+                missing = _NO_BODY_FROM_ENVOY if is_envoy else _NO_BODY_FORWARDED
+                head.model_problem = _PARTIAL_BODY if self._body_bytes else missing
+                return False
+            scanner.end()
+            head.model, problem = scanner.model, scanner.problem
+        head.model_problem = "" if problem is None else problem.value
+        return True
+
+    def _wait_for_disk(self) -> "asyncio.Future[None]":
+        loop = asyncio.get_running_loop()
+        waited: asyncio.Future[None] = loop.create_future()
+
+        def stop_waiting() -> None:
+            timer.cancel()
+            if not waited.done():
+                waited.set_result(None)
+
+        def on_durable() -> None:
+            self._is_durable = True
+            stop_waiting()
+
+        self._is_durable = False
+        timer = loop.call_later(max(0, self.seconds_left), stop_waiting)
+        self._context.recorder.when_durable(on_durable)
+        return waited
+
+    # Answering.
+
+    def answer(self, encode: Callable[[Answer], bytes]) -> bytes:
+        """Return the encoded answer, which has to be written at once. Any failure is a denial."""
+        try:
+            return self._answer(encode)
+        except Exception as error:  # noqa: BLE001 (`refuse` logs it)
+            self.refuse(error)
+            self._withdrawn = self._refusal
+            return encode(answer.LAST_RESORT)
+
+    def _answer(self, encode: Callable[[Answer], bytes]) -> bytes:
+        context, decision = self._context, self._withdrawn or self._decision
+        assert decision is not None
+        now = context.clock()
+        if not isinstance(decision, Denial):
+            assert self._request is not None
+            head = self._request.head
+            if isinstance(decision, Exempt):
+                return encode(answer.exemption(head))
+            assert self._decision_id is not None
+            encoded = encode(answer.permit(context, decision, head, self._decision_id, now))
+            # Nothing slow may happen between this reading of the clocks and the write.
+            now = context.clock()
+            reason = self._reason_to_withdraw(decision, head, now)
+            if reason is None:
+                self._is_sent = True
+                return encoded
+            decision = self._withdrawn = Denial(reason, context.gate.snapshot)
+        return encode(answer.denial(context, decision, self._decision_id, now))
+
+    def _reason_to_withdraw(self, permit: Permit, head: RequestHead, now: Now) -> Reason | None:
+        # The headers for the service name the lease of the decision, so that lease must be valid.
+        reason = recheck(self._context.gate.snapshot, permit, head, now)
+        reason = reason or closed_reason(permit.snapshot, now)
+        if reason is None and not self._is_durable:
+            return Reason.AUDIT_BACKPRESSURE
+        if reason is None and self._left_ns(now) < 0:
+            return Reason.REQUEST_TIMEOUT
+        return reason
+
+    def end(self) -> None:
+        """Record and count how the request ended: after the write, or when the proxy has left."""
+        if self._has_ended:
+            return
+        self._has_ended = True
+        context, decision = self._context, self._decision
+        context.in_flight -= 1
+        if decision is None:
+            return
+        now = context.clock()
+        outcome, reason = self._outcome(decision, now)
+        is_sent = self._is_sent
+        status = answer.DENIAL_STATUS if outcome in ("deny", "abort") else 0
+        took_ns, observed = now.boot - self._started_ns, None
+        if isinstance(decision, Permit) and self._decision_id is not None:
+            observed = decision.observed
+            context.recorder.record_outcome(
+                self._decision_id, RECORDED_OUTCOMES[outcome], reason, now,
+                dur_ns=took_ns, sent=is_sent, status=status,
+            )  # fmt: skip
+        context.observer.on_request_end(
+            outcome, reason, status, took_ns, took_ns if is_sent else 0, 0, observed=observed
+        )
+
+    def _outcome(self, decision: Decision, now: Now) -> tuple[Outcome, Reason | None]:
+        if self._withdrawn is not None:
+            return "abort" if isinstance(decision, Permit) else "deny", self._withdrawn.reason
+        if isinstance(decision, Denial):
+            return "deny", decision.reason
+        if isinstance(decision, Exempt):
+            return "exempt", None
+        if not self._is_sent:
+            return "gone", None
+        if closed_reason(decision.snapshot, now) is not None:
+            return "late", Reason.LEASE_EXPIRED  # the process was paused around the write
+        return "permit", None

@@ -1,0 +1,1 @@
+"""The servers and listening sockets of a sidecar, with one process or with workers."""
