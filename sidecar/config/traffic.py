@@ -132,6 +132,9 @@ class Proxy:
         mirror: Whether the listener gets only copies of requests. Then nothing is forwarded.
         records_traceparent: Whether audit records contain the `traceparent` of the request, which
             a sink needs to make a span the child of the caller's span.
+        pod_addresses: The IP addresses of the pod, if the sidecar was injected into one.
+        pod_ports: Ports of the service on which the sidecar also listens, at `pod_addresses`. A
+            request may only reach the port that its client connected to (`EG303`).
         half_close: Whether a client that has closed its sending side still gets its response.
             Otherwise its request to the upstream is cancelled.
         forwarded_for: What to do with the `X-Forwarded-For` header: leave it as the client sent it,
@@ -155,6 +158,8 @@ class Proxy:
     transparent: bool = False
     limits: Limits = Limits()
     timeouts: Timeouts = Timeouts()
+    pod_addresses: tuple[str, ...] = ()
+    pod_ports: tuple[int, ...] = ()
     half_close: bool = False
     forwarded_for: Literal["leave", "append", "replace"] = "leave"
     # uvicorn, Node and hypercorn close idle connections after 5 s.

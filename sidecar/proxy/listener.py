@@ -8,6 +8,8 @@ only restrict them:
 * With `listen.transparent`, a request may only reach the port that its client connected to before
   the redirection. The kernel is asked once per connection for that port. Requests on connections
   that were not redirected are denied, because their destination is unknown.
+* In a pod in port mode, the sidecar listens on the ports of the service, at the addresses of the
+  pod. There, too, a request may only reach the port that its client connected to.
 * With `listen.mirror`, no upstream may be reached (`mirror.py`).
 
 A Unix socket can't be reset, so its client can't distinguish a cut from a normal end. Requests
@@ -25,9 +27,11 @@ import struct
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache
+from itertools import product
 from pathlib import Path
 from typing import Any, Protocol
 
+from sidecar import pod_network
 from sidecar.config.sections import Address, Proxy, UnixAddress
 from sidecar.core.reason import Reason
 from sidecar.core.rules.routes import UpstreamAddress
@@ -38,6 +42,7 @@ UNIX_MODE = 0o660  # owner and group may connect
 # `localhost` may have an address of a family that this machine doesn't support.
 _ABSENT = (errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT)
 
+_IP_FREEBIND = 15
 _SO_ORIGINAL_DST = 80  # at SOL_IP; IP6T_SO_ORIGINAL_DST has the same number at SOL_IPV6
 _V4 = struct.Struct("!HH4s8x")  # sockaddr_in: family (host order, not read), port, address
 _V6 = struct.Struct("!HHI16sI")  # sockaddr_in6: family, port, flow, address, scope
@@ -70,20 +75,26 @@ class Inbound:
         can_reset: Whether clients can distinguish a cut connection from a normal end.
     """
 
-    __slots__ = ("_fixed", "_transparent", "can_reset", "is_mirror", "permits_any_upstream")
+    __slots__ = (
+        "_fixed", "_keeps_port", "_transparent", "can_reset", "is_mirror", "permits_any_upstream",
+    )  # fmt: skip
 
     def __init__(self, settings: Proxy) -> None:
         self._fixed = settings.upstream
         self._transparent = settings.transparent
+        self._keeps_port = settings.transparent or bool(settings.pod_ports)
         self.is_mirror = settings.mirror
-        is_restricted = settings.upstream is not None or settings.transparent or settings.mirror
+        is_restricted = settings.upstream is not None or self._keeps_port or settings.mirror
         self.permits_any_upstream = not is_restricted
         self.can_reset = not isinstance(settings.inbound, UnixAddress)
 
     def destination(self, transport: asyncio.BaseTransport) -> Address | None:
-        """Return the original destination of a redirected connection, or None."""
-        sock = transport.get_extra_info("socket") if self._transparent else None
-        return None if sock is None else original_destination(sock)
+        """Return where the client connected to, or None if that is unknown or does not matter."""
+        if self._transparent:
+            sock = transport.get_extra_info("socket")
+            return None if sock is None else original_destination(sock)
+        local = transport.get_extra_info("sockname") if self._keeps_port else None
+        return Address(*local[:2]) if isinstance(local, tuple) else None
 
     def check_upstream(
         self, upstream: UpstreamAddress, destination: Address | None
@@ -94,7 +105,7 @@ class Inbound:
             upstream: The upstream of the signed route.
             destination: The original destination of the connection.
         """
-        if self._transparent:
+        if self._keeps_port:
             if destination is None:
                 return Reason.NOT_REDIRECTED
             if destination.port != upstream.port:
@@ -188,18 +199,36 @@ class Listener:
 
 
 def open_sockets(settings: Proxy) -> list[socket.socket]:
-    """Return listening sockets for the configured address: one for each IP address of its host.
+    """Return listening sockets for the configured address, and then for the ports of the pod.
 
     Raises:
-        OSError: The address can't be bound.
+        OSError: An address can't be bound. For an address of the pod, `filename2` names it.
     """
+    socks = _open_inbound(settings)
+    for host, port in product(settings.pod_addresses, settings.pod_ports):
+        try:
+            socks.append(
+                _listening(pod_network.family(host), (host, port), both=False, in_pod=True)
+            )
+        except OSError as error:
+            for sock in socks:
+                sock.close()
+            error.filename2 = Address(host, port)
+            raise
+    return socks
+
+
+def _open_inbound(settings: Proxy) -> list[socket.socket]:
+    """Return one listening socket for each IP address of the configured host."""
     where = settings.inbound
     assert where is not None
     if isinstance(where, UnixAddress):
         return [_open_unix(where)]
     if settings.transparent and where.host == "::":
         # One dual-stack socket, so that the redirection works the same for IPv4 and IPv6.
-        return [_listening(socket.AF_INET6, ("::", where.port), both=True)]
+        if socket.has_dualstack_ipv6():
+            return [_listening(socket.AF_INET6, ("::", where.port), both=True)]
+        return [_listening(socket.AF_INET, ("", where.port), both=False)]
     results = socket.getaddrinfo(
         where.host, where.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
     )
@@ -219,10 +248,16 @@ def open_sockets(settings: Proxy) -> list[socket.socket]:
     return socks
 
 
-def _listening(family: int, address: tuple[str | int | bytes, ...], *, both: bool) -> socket.socket:
+def _listening(
+    family: int, address: tuple[str | int | bytes, ...], *, both: bool, in_pod: bool = False
+) -> socket.socket:
     sock = socket.socket(family, socket.SOCK_STREAM)
     try:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if in_pod:
+            # The agent has reserved the port, and a new IPv6 address may not be usable yet.
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+            sock.setsockopt(_SOL_IP, _IP_FREEBIND, 1)
         if family == socket.AF_INET6:
             sock.setsockopt(_SOL_IPV6, socket.IPV6_V6ONLY, not both)
         sock.bind(address)
