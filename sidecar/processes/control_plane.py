@@ -215,7 +215,8 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         not_ready=plane.not_ready_reason, state=state, metrics=plane.render_metrics,
         draining=shutdown.requested.is_set,
     )  # fmt: skip
-    opened.push_async_callback((await listen(app, config.status, parts.log)).cleanup)
+    status = await listen(app, config.status, parts.log, pod_addresses=config.proxy.pod_addresses)
+    opened.push_async_callback(status.cleanup)
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(parts.audit_log.run())
         while_serving = [

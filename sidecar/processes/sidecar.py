@@ -12,6 +12,7 @@ from sidecar.processes.control_plane import GateParts, run_control_plane
 from sidecar.processes.data_plane.servers import Servers, log_addresses
 from sidecar.processes.parts import audit_log, parent_keys
 from sidecar.processes.parts.fence_key import fence_signer, make_key, write_key
+from sidecar.processes.parts.ports import add_pod_ports
 from sidecar.processes.parts.shutdown import drain
 from sidecar.processes.reporting.gate_report import WorkerFaults
 from sidecar.processes.system.signals import Shutdown
@@ -26,7 +27,7 @@ async def run_sidecar(path: Path) -> None:
     Raises:
         ConfigError, StartError, KeyFileError: the sidecar cannot start; it accepted no requests.
     """
-    loaded = read.read_sidecar(path, os.environ)
+    loaded = add_pod_ports(read.read_sidecar(path, os.environ), os.environ)
     for name in (audit_log.INSTANCE_KEY, audit_log.DIGEST_KEY):
         signer.restrict_access(loaded.config.state_dir / name)
     workers = sidecar_with_workers.choose_worker_count(loaded.config)

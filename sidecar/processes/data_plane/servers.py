@@ -68,9 +68,10 @@ class Servers:
                 settings, gate, clock.now, recorder, observer, fence, tokens=tokens,
                 socks=socks.get(INBOUND, ()), records_clients=records_clients,
             )  # fmt: skip
-        # Only connections to `listen.inbound` are redirected.
+        # The port that a proxy connects to says nothing about the upstream.
+        any_port = replace(settings, transparent=False, pod_ports=())
         context = partial(
-            make_context, replace(settings, transparent=False), gate, clock.now, recorder, observer,
+            make_context, any_port, gate, clock.now, recorder, observer,
             fence, tokens=tokens,
         )  # fmt: skip
         if settings.authz_http is not None:
