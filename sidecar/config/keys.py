@@ -111,8 +111,20 @@ SIDECAR_FIELDS: tuple[Field, ...] = (
     Field(
         "listen.inbound",
         Unit.LISTEN,
-        "Address on which the sidecar accepts requests: `host:port` or `unix:PATH`.",
-        required=True,
+        "Address on which the sidecar accepts requests: `host:port` or `unix:PATH`. It is required "
+        "unless `listen.authz` is set.",
+    ),
+    Field(
+        "listen.authz.http",
+        Unit.LISTEN,
+        "Address on which the sidecar answers authorization requests of Envoy, nginx, Traefik or "
+        "Caddy over HTTP: `host:port` or `unix:PATH`.",
+    ),
+    Field(
+        "listen.authz.grpc",
+        Unit.LISTEN,
+        "Address on which the sidecar answers authorization requests of Envoy over gRPC: "
+        "`host:port` or `unix:PATH`. It needs the extra `extauthz` and `workers: 1`.",
     ),
     Field(
         "listen.upstream",
