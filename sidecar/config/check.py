@@ -28,6 +28,7 @@ from sidecar.core.objects.trust import Quorum, Trust
 BUDGET_SEGMENTS = 4  # two segments always exist, and the warning needs some room
 RETENTION_MIN_MS = 3_600_000
 IMAGE_DIGEST_MAX = 512  # as core.canonical.Text
+_LISTENERS = ("listen.inbound", "listen.authz.http", "listen.authz.grpc")
 _LOCAL = "a local value can only be more restrictive"
 
 
@@ -113,11 +114,33 @@ def _sizes(values: Mapping[str, Any]) -> list[tuple[str, str]]:
     return errors
 
 
-def _listen(values: Mapping[str, Any]) -> list[tuple[str, str]]:
+def _authz(values: Mapping[str, Any]) -> list[tuple[str, str]]:
+    # A key that is left out has the value None. An invalid one is missing, and has its own error.
+    left_out = [key for key in _LISTENERS if key in values and values[key] is None]
+    if len(left_out) == len(_LISTENERS):
+        what = "the address on which the sidecar accepts requests, unless listen.authz is set"
+        return [("listen.inbound", f"is required: {what}")]
     errors = []
-    inbound, status = values.get("listen.inbound"), values.get("listen.status")
-    if isinstance(inbound, Address) and inbound == status and inbound.port:
-        errors.append(("listen.status", "must differ from listen.inbound"))
+    if values.get("listen.transparent") and "listen.inbound" in left_out:
+        errors.append(("listen.transparent", "needs listen.inbound, where connections arrive"))
+    if values.get("listen.mirror") and any(values.get(key) for key in _LISTENERS[1:]):
+        why = "the proxy would deny all requests; for a trial, use a policy with `mode: observe`"
+        errors.append(("listen.mirror", f"cannot be used with listen.authz, because {why}"))
+    if values.get("listen.authz.grpc") and values.get("workers", 1) != 1:
+        why = "workers cannot share a gRPC port; set workers: 1, or use listen.authz.http"
+        errors.append(("listen.authz.grpc", f"needs a single process, because {why}"))
+    return errors
+
+
+def _listen(values: Mapping[str, Any]) -> list[tuple[str, str]]:
+    errors = _authz(values)
+    inbound = values.get("listen.inbound")
+    used: dict[Address | UnixAddress, str] = {}
+    for key in (*_LISTENERS, "listen.status"):
+        where = values.get(key)
+        is_fixed = isinstance(where, UnixAddress) or (isinstance(where, Address) and where.port)
+        if is_fixed and used.setdefault(values[key], key) != key:
+            errors.append((key, f"must differ from {used[values[key]]}"))
     if values.get("listen.transparent") and inbound and not _everywhere(inbound):
         how = "redirected connections arrive at all addresses of this machine"
         errors.append(("listen.inbound", f'must be "[::]:port" or "0.0.0.0:port", because {how}'))
@@ -128,7 +151,7 @@ def _listen(values: Mapping[str, Any]) -> list[tuple[str, str]]:
     if upstream and not (_is_ip(upstream.host) and upstream.port):
         what = "must be an IP address and a port, like the upstreams in the signed route table"
         errors.append(("listen.upstream", what))
-    ours = {where.port for where in (inbound, status) if isinstance(where, Address) and where.port}
+    ours = {where.port for where in used if isinstance(where, Address)}
     taken = [
         str(port)
         for port in sorted(ours)

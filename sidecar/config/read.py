@@ -362,6 +362,8 @@ def _sidecar(values: Mapping[str, Any]) -> SidecarConfig:
             body_dir=values["state.dir"],
             body_reserve_bytes=3 * values["audit.segmentSize"],
             mirror=values["listen.mirror"],
+            authz_http=values.get("listen.authz.http"),
+            authz_grpc=values.get("listen.authz.grpc"),
             records_traceparent=any(sink.kind == "otlp-traces" for sink in values["audit.sinks"]),
         ),
         audit=sections.Audit(**_section(values, SIDECAR, "audit")),
