@@ -40,7 +40,10 @@ def _integer(loader: _Loader, node: yaml.ScalarNode) -> int:
 
 
 def _text(dumper: _Dumper, text: str) -> yaml.ScalarNode:
-    return dumper.represent_scalar(f"{_TAG}str", text, style="|" if "\n" in text else None)
+    style = "|" if "\n" in text else None
+    if not text.replace("\n", "").isprintable():
+        style = '"'  # in the other styles, PyYAML writes some line ends that it reads differently
+    return dumper.represent_scalar(f"{_TAG}str", text, style=style)
 
 
 for _name, _pattern in _UNQUOTED.items():
