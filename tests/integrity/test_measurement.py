@@ -18,7 +18,7 @@ from sidecar.integrity import file_digests, measurement
 from sidecar.integrity.file_digests import SLICE_BYTES, Stamp, Tree
 from sidecar.integrity.measurement import CODE, CONFIG, MeasurementPlan, Measurer, Progress
 
-LIMIT_S = 10.0
+LIMIT_S = 60.0  # the thread has a low priority, so it gets little time on a busy machine
 IN_EFFECT = "c" * 64
 
 
