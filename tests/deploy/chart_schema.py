@@ -145,7 +145,7 @@ def _fleet():
             enabled=BOOLEAN,
             retention=shared("duration"),
             storage=shared("storage"),
-            config={"type": "object"},
+            config=overlay("LogStoreConfig", "state", "listen", "tokenFile", "retention"),
             **POD,
         ),
     }

@@ -14,6 +14,8 @@ copy() {
       mv "$2/.new" "$target"
     fi
   done
+  # A kubelet that restarts gives the group access to the files of a volume again.
+  chmod 600 "$2"/*
 }
 
 trap 'exit 0' TERM

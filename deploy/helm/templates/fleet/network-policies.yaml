@@ -17,7 +17,7 @@
   {{- $_ := set $parts "epochgate-log-store" (dict "17015" (empty $monitoring | ternary (list (dict "namespaceSelector" dict)) (concat $gates $monitoring))) }}
 {{- end }}
 {{- /* The API server is no pod, and its address differs from cluster to cluster. */}}
-{{- if ne .Values.injection.mode "none" }}
+{{- if eq (include "epochgate.injectionMode" .) "webhook" }}
   {{- $_ := set $parts "epochgate-injector" (dict "17443" list "17011" $monitoring) }}
 {{- end }}
 {{- range $name, $ports := $parts }}

@@ -12,7 +12,7 @@
     {{- fail (printf "trust: the cluster has another trust document with the version %d; did `epochgate trust init` run twice? %s" (int $old.version) $advice) }}
   {{- end }}
 {{- end -}}
-# Running processes notice a new version of this file, so no pod restarts when it changes.
+# Running authorities get new versions from the peers, so they do not restart when this file changes.
 apiVersion: v1
 kind: ConfigMap
 metadata:
