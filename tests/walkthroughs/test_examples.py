@@ -22,6 +22,7 @@ FIRST_STEPS = ("README.md", "docs/getting-started.md")
 # The `console` blocks of rollouts.md run in tests/policies/test_walkthrough.py, with their output.
 RUN_ELSEWHERE = {
     "docs/cli.md": "it is made from the help texts",
+    "docs/helm.md": "it needs a cluster; tests/kubernetes/chart runs the same steps",
     "docs/keys.md": "test_key_rotation.py runs it under load",
     "docs/trial.md": "test_trial.py runs it with nginx",
 }
