@@ -9,7 +9,7 @@ import pytest
 
 from sidecar.core.reason import Reason
 from tests.audit.sinks.parts import Receiver
-from tests.integration.harness import LIMIT_S, World
+from tests.integration.harness import World
 from tests.integration.reasons import produces
 from tests.valkey import free_port
 
@@ -80,10 +80,6 @@ async def test_a_required_sink_copies_and_holds_every_worker(world: World, opa: 
     await world.until(503, "EG703")
     await opa.start()
     await world.until(200)
-    # At its end, a sidecar does not wait for a log whose last attempt has failed.
-    async with asyncio.timeout(LIMIT_S):
-        while (await world.state())["sinks"]["opa"]["why"]:
-            await asyncio.sleep(0.01)
     assert await asyncio.to_thread(world.sidecar.end) == 0  # the receiver has to answer meanwhile
     await complete(world, opa)
     assert len({event["labels"]["origin"] for event in received(opa)}) == 3

@@ -3,6 +3,7 @@
 import asyncio
 import io
 import json
+import re
 import signal
 import subprocess
 import sys
@@ -20,6 +21,7 @@ from sidecar.processes.log_store import run_log_store
 from tests.config import builders
 from tests.integration.harness import LIMIT_S
 from tests.log_store.parts import TOKEN, Pod, lines_of
+from tests.paths import ROOT
 from tests.valkey import free_port
 
 PORT = free_port()
@@ -83,6 +85,9 @@ async def test_the_logs_of_a_pod_outlive_it_although_the_store_was_down_at_its_e
     world, process, run, tmp_path
 ):
     await world.open()
+    async with asyncio.timeout(LIMIT_S):
+        while not all((await world.state())["sinks"]["store"]["logs"].values()):
+            await asyncio.sleep(0.02)
     assert await process.end(signal.SIGKILL) == -signal.SIGKILL
     await world.until(200)
     async with asyncio.timeout(LIMIT_S):
@@ -132,6 +137,8 @@ async def test_the_process_has_probes_and_metrics_and_follows_its_token_file(
                 text = await answer.text()
     assert "epochgate_log_store_records_total 2.0" in text
     assert 'epochgate_log_store_refused_batches_total{reason="token"} 1.0' in text
+    names, page = r"epochgate_log_store_\w+", (ROOT / "docs" / "log-store.md").read_text()
+    assert set(re.findall(names, page)) == set(re.findall(names, text))
     second = await asyncio.to_thread(
         subprocess.run,
         [sys.executable, "-m", "sidecar", "run", "log-store", "--config", process.config],

@@ -2,6 +2,7 @@
 
 import asyncio
 import io
+import json
 import ssl
 import sys
 from collections.abc import AsyncIterator
@@ -211,6 +212,23 @@ async def test_a_dead_sink_does_not_prevent_the_end_of_the_process(
     rig = Rig(tmp_path, settings("http", receiver.url))
     async with rig.running(), asyncio.timeout(5):
         await rig.sinks.finish()
+    last = json.loads(rig.said.getvalue().splitlines()[-1])
+    assert (last["what"], last["records"]) == ("unsent", 5)
+
+
+async def test_at_the_end_a_sink_that_has_failed_is_tried_again_at_once(
+    tmp_path: Path, receiver: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(shipper, "PAUSE_MIN_S", 600)
+    make_journal(tmp_path / "audit", 5, 5)
+    await receiver.stop()
+    rig = Rig(tmp_path, settings("http", receiver.url))
+    async with rig.running(), asyncio.timeout(10):
+        while not rig.sinks.sinks[0].failures:
+            await asyncio.sleep(0.005)
+        await receiver.start()
+        await rig.sinks.finish()
+    assert rig.sinks.sinks[0].records == 5
 
 
 async def test_without_sinks_no_checkpoint_is_read(tmp_path: Path) -> None:
