@@ -26,7 +26,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 
 # Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
-  tests/conformance tests/model tests/monitoring tests/services/test_large_domain.py \
+  tests/conformance tests/log_store tests/model tests/monitoring tests/services/test_large_domain.py \
   tests/simulation/test_simulation.py tests/simulation/test_command.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
@@ -41,7 +41,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute breakages latency lock programs venv clean
+  first-minute image breakages latency lock programs venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,10 +51,13 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS)))
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/image))
 
 walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
+
+image: $(READY) ## build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
+	@$(PY) -m pytest $(or $(ARGS),tests/image)
 
 first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
 	@$(PY) -m tests.walkthroughs.first_minute $(ARGS)
@@ -149,8 +152,9 @@ lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
 	@$(PROGRESS) $(PIP) install --quiet '$(UV)'
 	@$(COMPILE) pyproject.toml --extra extauthz --output-file requirements.lock
 	@$(COMPILE) pyproject.toml --extra demo --group dev --output-file requirements-dev.lock
+	@$(COMPILE) pyproject.toml --group build --constraint requirements-dev.lock --output-file requirements-build.lock
 	@$(COMPILE) --group fuzz --output-file requirements-fuzz.lock
-	@grep -c '==' requirements.lock requirements-dev.lock requirements-fuzz.lock
+	@grep -c '==' requirements.lock requirements-dev.lock requirements-build.lock requirements-fuzz.lock
 
 programs: $(READY) ## install Kubernetes, Helm, proxies and image tools for the tests (needs micromamba)
 	@$(PROGRESS) $(PY) -m tests.programs
