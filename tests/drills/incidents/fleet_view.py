@@ -114,7 +114,10 @@ def shift_a_clock(fleet, ms, words):
     sidecar.shift_clock(ms)
     fleet.expect_denials(sidecar)
     sidecar.expect_event("clock", level="warning")
-    assert abs(sidecar.metric("epochgate_clock_offset_seconds") - ms / 1000) < 0.4
+    until(
+        "the metric shows the offset",  # a round that was slow adds its delay to it
+        lambda: abs(sidecar.metric("epochgate_clock_offset_seconds") - ms / 1000) < 0.4,
+    )
     assert re.search(f"the clock of this machine is .* {words}", fleet.command("status").out)
     fleet.expect_finding("clocks", "sidecar chat-")
     output = fleet.follow_runbook(lambda: sidecar.shift_clock(0))
