@@ -8,7 +8,7 @@ from typing import Any
 
 from sidecar.config.as_written import spellings
 from sidecar.config.field import AUTO, WORDS, Field, Unit
-from sidecar.config.keys import API_VERSION, KINDS, PORTS_MAX, TABLES
+from sidecar.config.keys import API_VERSION, KINDS, PORTS_MAX, SIDECAR, TABLES
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _NAME = "^[a-z0-9][a-z0-9._-]{0,62}$"
@@ -33,6 +33,11 @@ def schema(kind: str) -> dict[str, Any]:
     spec = _object([], "Settings.")
     for field in KINDS[kind]:
         _place(spec, field)
+    if kind == SIDECAR:
+        spec["required"].append("listen")
+        spec["properties"]["listen"]["anyOf"] = [
+            {"required": [key]} for key in ("inbound", "authz")
+        ]
     return {
         "$schema": DIALECT,
         "$id": f"urn:epochgate:schema:{kind.lower()}:v1alpha1",
