@@ -10,7 +10,10 @@ import grpc
 import pytest
 import yaml
 
+from sidecar.audit.read.query import Stats
 from sidecar.cli.local_fleet.fleet import run_command
+from sidecar.core import canonical
+from sidecar.core.log import record
 from sidecar.processes.data_plane import servers
 from sidecar.processes.start_error import StartError
 from tests.ext_authz.adapters import CHECK, Request, decode, read_reply
@@ -120,6 +123,10 @@ async def test_a_sidecar_with_only_authz_decides_counts_and_leaves_a_valid_log(w
     assert "3 permit" in verified
     assert "interrupted" not in verified
     assert command(world, "audit", "query", log).count("outcome permit delegated") == 3
+    totals = Stats()
+    for line in world.sidecar.records():
+        totals.add(record.parse(canonical.encode(line)))
+    assert totals.percentile_us(0.5) is None, "the time of an answer is not that of the request"
     assert "3 permit" in released(FIRST, tmp_path).run("audit", "verify", log, cwd=tmp_path)
 
 

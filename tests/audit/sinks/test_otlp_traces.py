@@ -154,6 +154,19 @@ async def test_the_outcome_sets_the_status_of_a_span(log, receiver, kind, reason
     assert found.get("http.response.status_code", 0) == status
 
 
+async def test_the_spans_of_requests_that_another_proxy_carries_have_its_status_or_none(
+    log, receiver
+):
+    head = replace(HEAD, annotations=(("ext-authz", "forwarded"),))
+    for decision in (Denial(Reason.LEASE_EXPIRED, SNAPSHOT), PERMIT):
+        decision_id = log.recorder.record_decision(decision, head, None, builders.now())
+    log.end(decision_id, status=0)
+    denied, permitted = map(attributes, await spans(receiver, log))
+    assert denied["http.response.status_code"] == 403
+    assert permitted["epochgate.outcome"] == "permit"
+    assert permitted.keys().isdisjoint({"http.response.status_code", "error.type"})
+
+
 async def test_a_permit_in_observe_mode_names_the_reason_and_is_no_error(log, receiver):
     log.end(log.decide(decision=replace(PERMIT, observed=Reason.POLICY_INVALID)))
     [span] = await spans(receiver, log)

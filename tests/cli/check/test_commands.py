@@ -165,3 +165,13 @@ def test_a_mirror_needs_no_service_and_protects_none(deployment):
     mirror = replace(deployment, local_state={**deployment.local_state, "mirror": True})
     assert [one.result for one in service_checks.service(mirror)] == ["skipped"]
     assert "is a mirror" in problems(mirror, "bypass")
+
+
+def test_behind_another_proxy_the_checks_say_what_they_cannot_see(deployment):
+    state = {**deployment.local_state, "authz": {"http": "127.0.0.1:17003"}}
+    both = replace(deployment, local_state=state)
+    assert "only the proxy can reach" in problems(both, "bypass")
+    assert len(list(service_checks.ways_around(both))) == 2
+    alone = with_config(both, "sidecar", proxy=replace(both.files.sidecar.proxy, inbound=None))
+    for check in (service_checks.service, service_checks.ways_around):
+        assert [one.result for one in check(alone)] == ["skipped"]
