@@ -30,11 +30,13 @@ data:
     {{- end }}
   {{- end }}
 {{- end }}
-{{- /* While a source is missing, the copy stays as it is, so that new pods can still start. */}}
 {{- $copy := lookup "v1" "Secret" $namespace "epochgate-credentials" }}
-{{- if hasKey $cluster "credentials" }}
+{{- if and $copy (ne (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $copy) $.Release.Name) }}
+  {{- /* The user or a secret manager maintains this Secret. */}}
+{{- else if hasKey $cluster "credentials" }}
   {{- $objects = append $objects (set (deepCopy $secret) "data" $cluster.credentials) }}
 {{- else if $copy }}
+  {{- /* While a source is missing, the copy stays as it is, so that new pods can still start. */}}
   {{- $objects = append $objects (set (deepCopy $secret) "data" ($copy.data | default dict)) }}
 {{- end }}
 {{- range $objects }}
