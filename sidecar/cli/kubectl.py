@@ -110,7 +110,7 @@ def find(kind: str, name: str, namespace: str | None = None) -> Object | None:
     return found
 
 
-def apply(objects: Sequence[Mapping[str, Any]]) -> None:
+def apply(objects: Sequence[Mapping[str, Any]], manager: str = _FIELD_MANAGER) -> None:
     """Create or change objects.
 
     They are passed on standard input, so that no secret is in a file or in the list of processes.
@@ -118,6 +118,6 @@ def apply(objects: Sequence[Mapping[str, Any]]) -> None:
     """
     listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)})
     run(
-        "apply", "--server-side", "--force-conflicts", f"--field-manager={_FIELD_MANAGER}",
+        "apply", "--server-side", "--force-conflicts", f"--field-manager={manager}",
         "--filename=-", stdin=listed,
     )  # fmt: skip

@@ -155,7 +155,8 @@ def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
                 "values of the chart, and run this command again.",
                 err=True,
             )
-        kubectl.apply(objects)
+        # Helm 4 refuses to change a field that another manager has set.
+        kubectl.apply(objects, manager="helm")
         names = ", ".join(f"{one['kind']} {one['metadata']['name']}" for one in objects)
         console.print_text(f"The namespace {namespace} has: {names}.")
     commands = [line for name in namespaces for line in release.gate_commands(name)]
