@@ -32,7 +32,7 @@ from sidecar.cli.check import (
 from sidecar.cli.check.deployment import Deployment, Files, look_at
 from sidecar.cli.check.finding import Finding
 from sidecar.cli.check.inventory import Inventory, check_sources
-from sidecar.cli.check.kubernetes import cluster
+from sidecar.cli.check.kubernetes import admission_checks, cluster, workload_checks
 from sidecar.cli.options.common_options import DURATION, FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
 from sidecar.cli.output import console
@@ -65,6 +65,9 @@ CHECKS: Mapping[str, Callable[[Deployment], Iterable[Finding]]] = {
 }
 INVENTORY_CHECKS: Mapping[str, Callable[[Inventory], Iterable[Finding]]] = {
     "objects": check_sources,
+    "admission": admission_checks.admission,
+    "namespaces": admission_checks.namespaces,
+    "workloads": workload_checks.workloads,
 }
 _WIDTH = max(map(len, [*CHECKS, *INVENTORY_CHECKS]))
 _MANIFESTS = click.Path(path_type=Path, exists=True, allow_dash=True)

@@ -81,14 +81,16 @@ class Inventory:
     has_cluster: bool = False
     unread_resources: set[str] = field(default_factory=set)
     assume_labelled: bool = False
+    _by_kind: dict[str, list[Document]] = field(default_factory=dict)
 
     def objects(self, *kinds: str) -> list[Document]:
         """Return the Kubernetes objects of these kinds."""
-        return [document for document in self.documents if document.kind in kinds]
+        return [document for kind in kinds for document in self._by_kind.get(kind, ())]
 
     def add(self, document: Document) -> None:
         """Add a document; a ConfigMap also adds its entries."""
         self.documents.append(document)
+        self._by_kind.setdefault(document.kind, []).append(document)
         if document.kind != "ConfigMap":
             return
         for key, content in table_at(document.value, "data").items():

@@ -1,0 +1,140 @@
+"""Checks of what puts the gate into pods and keeps it there: policies, injector and namespaces."""
+
+import hashlib
+import json
+import re
+from collections.abc import Iterator
+
+from sidecar.cli.check.finding import Finding, list_names
+from sidecar.cli.check.inventory import Document, Inventory, table_at, text_at
+from sidecar.cli.check.kubernetes import installation
+from sidecar.cli.check.kubernetes.cluster import CREDENTIALS
+from sidecar.cli.check.kubernetes.namespaces import DEBUG_LABEL, Namespaces
+from sidecar.injector import names
+
+_NAMESPACE_POLICY = "epochgate-namespaces"
+POLICIES = (
+    installation.POD_POLICY, "epochgate-changes", "epochgate-scheduling", "epochgate-port-forward",
+    _NAMESPACE_POLICY,
+)  # fmt: skip
+_POLICY, _BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
+_RESTORE = "Delete each changed object, and install the Helm chart again."
+_CREDENTIAL_FILE = re.compile(r"/etc/epochgate/credentials/([\w.-]+)")
+
+
+def admission(inventory: Inventory) -> Iterator[Finding]:
+    """The admission policies and the injector are installed as the chart wrote them."""
+    release = installation.find(inventory)
+    gated = [one for one in Namespaces(inventory).defined.values() if one.is_gated]
+    has_policy = any(one.name in POLICIES for one in inventory.objects(_POLICY, _BINDING))
+    if not (has_policy or release.is_found or release.problem):
+        if not gated and not inventory.assume_labelled:
+            return
+        if not inventory.has_cluster:
+            yield Finding(
+                "skipped",
+                "the objects of the chart are not among the manifests, so its defaults are assumed",
+                "To use your own values, add --cluster, or give the output of `helm template`.",
+            )
+            return
+    if not inventory.unread_resources.isdisjoint(
+        ("validatingadmissionpolicies", "validatingadmissionpolicybindings")
+    ):
+        yield Finding("skipped", "the admission policies cannot be read")
+        return
+    problems = [problem for name in POLICIES for problem in _policy_problems(inventory, name)]
+    if not release.is_found:
+        problems.append(release.problem or f"ConfigMap {names.TEMPLATE_CONFIG_MAP} is missing")
+    yield from (Finding("failed", problem, _RESTORE) for problem in problems)
+    if not problems:
+        yield Finding(
+            "ok", f"the {len(POLICIES)} validating policies and their bindings are intact"
+        )
+    if not release.has_injector:
+        text = "no injector is installed, so only pods from `epochgate inject` are admitted"
+        yield Finding("warning", text, "If you did not choose this, set injection.mode to auto.")
+
+
+def _policy_problems(inventory: Inventory, name: str) -> Iterator[str]:
+    for kind, is_intact in ((_POLICY, _has_its_checksum), (_BINDING, _denies_everywhere)):
+        found = installation.named(inventory, kind, name)
+        if not found:
+            yield f"{kind} {name} is missing"
+        yield from (f"{kind} {name} was changed" for one in found if not is_intact(one))
+
+
+def _has_its_checksum(policy: Document) -> bool:
+    try:
+        text = json.dumps(
+            table_at(policy.value, "spec"),
+            sort_keys=True,
+            separators=(",", ":"),
+            ensure_ascii=False,
+        )
+    except TypeError:  # keys of several types
+        return False
+    written = text_at(policy.value, "metadata", "annotations", f"{names.PREFIX}checksum")
+    return hashlib.sha256(text.encode(errors="replace")).hexdigest() == written
+
+
+def _denies_everywhere(binding: Document) -> bool:
+    spec = table_at(binding.value, "spec")
+    limits = {key: one for key, one in table_at(spec, "matchResources").items() if one}
+    limits.pop("matchPolicy", None)
+    selector = {"namespaceSelector": {"matchLabels": {names.GATE_LABEL: names.GATE_REQUIRED}}}
+    actions = spec.get("validationActions")
+    return (
+        spec.get("policyName") == binding.name
+        and isinstance(actions, list)
+        and "Deny" in actions
+        and limits == ({} if binding.name == _NAMESPACE_POLICY else selector)
+    )
+
+
+def namespaces(inventory: Inventory) -> Iterator[Finding]:
+    """Each gated namespace has the right label and the credentials of the gate."""
+    defined = Namespaces(inventory).defined.values()
+    config = installation.find(inventory).template.annotations[installation.CONFIG_ANNOTATION]
+    needed = set(_CREDENTIAL_FILE.findall(config))
+    sound = []
+    for namespace in defined:
+        name, value = namespace.name, namespace.labels.get(names.GATE_LABEL)
+        if value is None:
+            continue
+        problems = []
+        if not namespace.is_gated:
+            problems.append(Finding(
+                "failed", f"namespace {name} has {names.GATE_LABEL}={value}, which gates nothing",
+                f"Give the label the value {names.GATE_REQUIRED}, or remove it.",
+            ))  # fmt: skip
+        elif inventory.has_cluster and "secrets" not in inventory.unread_resources:
+            problems += _missing_credentials(inventory, name, needed)
+        if namespace.is_gated and namespace.labels.get(DEBUG_LABEL) == "true":
+            problems.append(Finding(
+                "warning", f"in namespace {name}, port-forward and debug containers pass ungated",
+                f"When you are done, run `kubectl label namespace {name} {DEBUG_LABEL}-`.",
+            ))  # fmt: skip
+        yield from problems
+        sound += [name] * (not problems)
+    if sound:
+        yield Finding("ok", f"the gate is required in: {list_names(sound)}")
+    elif inventory.has_cluster and not any(names.GATE_LABEL in one.labels for one in defined):
+        advice = f"Run `kubectl label namespace NAME {names.GATE_LABEL}={names.GATE_REQUIRED}`."
+        yield Finding("warning", "no namespace requires the gate", advice)
+
+
+def _missing_credentials(inventory: Inventory, name: str, needed: set[str]) -> Iterator[Finding]:
+    secrets = [
+        s for s in installation.named(inventory, "Secret", CREDENTIALS) if s.namespace == name
+    ]
+    keys = {
+        key for secret in secrets for part in ("data", "stringData")
+        for key in table_at(secret.value, part)
+    }  # fmt: skip
+    if missing := list_names(needed - keys):
+        lack = f"{missing} in the Secret {CREDENTIALS}" if secrets else f"the Secret {CREDENTIALS}"
+        yield Finding(
+            "failed",
+            f"namespace {name} lacks {lack}, so its gates cannot start",
+            f"Run `epochgate cluster credentials {name}`.",
+        )
