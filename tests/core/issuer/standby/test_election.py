@@ -136,7 +136,7 @@ def test_a_signer_that_is_paused_at_any_point_signs_no_number_of_its_successor(
         first.ms = second.ms
         list(paused)
         later = [tick(first, second) for _ in range(6)]
-        assert sorted(later[-1]) == [False, True]
+        assert list(later[-1]) == [False, True], "the successor goes on"
         assert any(map(any, later[:TAKEOVER_BEATS]))
         assert len(set(numbers(first, second))) == len(numbers(first, second))
     assert 10 < point < 24, "all points of a beat were tried"
