@@ -33,6 +33,7 @@ from sidecar.cli.check.deployment import Deployment, Files, look_at
 from sidecar.cli.check.finding import Finding
 from sidecar.cli.check.inventory import Inventory, check_sources
 from sidecar.cli.check.kubernetes import admission_checks, cluster, workload_checks
+from sidecar.cli.check.proxies import configurations
 from sidecar.cli.options.common_options import DURATION, FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
 from sidecar.cli.output import console
@@ -68,6 +69,7 @@ INVENTORY_CHECKS: Mapping[str, Callable[[Inventory], Iterable[Finding]]] = {
     "admission": admission_checks.admission,
     "namespaces": admission_checks.namespaces,
     "workloads": workload_checks.workloads,
+    "proxies": configurations.proxies,
 }
 _WIDTH = max(map(len, [*CHECKS, *INVENTORY_CHECKS]))
 _MANIFESTS = click.Path(path_type=Path, exists=True, allow_dash=True)
