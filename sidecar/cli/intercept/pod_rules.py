@@ -74,8 +74,6 @@ def _redirections(inbound_port: int) -> list[Line]:
         (name, f'oifname "lo" {sender} {to_gate}', "connections through a service mesh")
         for name, sender in (
             ("mesh-user", f"meta skuid {_listed(MESH_USERS)}"),
-            ("istio-ipv4", "ip saddr 127.0.0.6"),
-            ("istio-ipv6", "ip6 saddr ::6"),
             ("istio-ambient", f"{_MARK} {_AMBIENT_MARK}"),
         )
     ], "type nat hook output priority -50; policy accept;")  # fmt: skip
