@@ -65,7 +65,8 @@ class Agent:
                 self._has_news = False
                 due = clock.now().boot + int(period_s * _NS_PER_S)
                 self._update()
-            if self._is_stopping and (self._has_gate_ended or not self._is_pod_ending):
+            is_done = self._has_gate_ended and not self._server.waiting()
+            if self._is_stopping and (is_done or not self._is_pod_ending):
                 return
             for client in self._server.receive(period_s):
                 self._respond_if_due(client)
