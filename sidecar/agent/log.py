@@ -11,7 +11,7 @@ def write(level: str, event: str, **fields: object) -> None:
     """Write one line to standard output. A log that cannot be written does not stop the probes."""
     seconds, milliseconds = divmod(clock.now().wall, 1000)
     moment = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(seconds))
-    line = {"ts": f"{moment}.{milliseconds:03d}Z", "level": level, "event": event, **fields}
+    line = {"ts": f"{moment}.{milliseconds:03d}+00:00", "level": level, "event": event, **fields}
     with suppress(OSError):
         sys.stdout.write(escape.log_line(line) + "\n")
         sys.stdout.flush()
