@@ -65,7 +65,7 @@ SINK: tuple[Field, ...] = (
         "Type of the sink: `redis` (one stream for each log), `http` (batches in the format of "
         "OPA decision logs), `otlp` (OpenTelemetry logs over HTTP), `otlp-traces` (one "
         "OpenTelemetry span for each request), `stdout` or `log-store` (a copy that can be "
-        "verified, in the process `epochgate run log-store`).",
+        "verified, in a log store).",
         required=True,
     ),
     Field(

@@ -174,8 +174,8 @@ async def test_logs_are_listed_by_pod_and_period(served, pod, tmp_path, run):
     between = format_time(first.last_ms + 1)
 
     def listed(*options):
-        found = json.loads(run("audit", "list", served.config.state_dir, "-o", "json", *options))
-        return [log["records"] for log in found["logs"]]
+        found = json.loads(run("audit", "list", tmp_path, "-o", "json", *options))
+        return [log["records"] for log in found["logs"] if log["service"]]
 
     assert (listed(), listed("--since", between), listed("--until", between)) == ([2, 3], [3], [2])
     assert (listed("--pod", "chat-2"), listed("--service", "embed")) == ([3], [])

@@ -12,7 +12,7 @@ from sidecar.audit.store.store import SET_ASIDE
 from sidecar.core.canonical import Count
 from sidecar.core.reason import ProtocolError
 
-DEPTH = 3  # from state.dir down to logs/SERVICE/LOG
+DEPTH = 6  # three levels below state.dir, which is itself somewhere below the root of a volume
 
 
 class _Record(msgspec.Struct):
