@@ -78,7 +78,7 @@ def agent_list(containers: Iterable[Object]) -> str:
                 lines.append(f"{timeout} {call.get('path') or '/'}")
                 headers = call.get("httpHeaders") or ()
                 lines += [f" {one['name']}: {one.get('value') or ''}" for one in headers]
-    return "\n".join(lines)
+    return "\n".join(lines).replace("$", "$$")  # the kubelet expands $(NAME) and $$ in variables
 
 
 def sleep_seconds(containers: Iterable[Object]) -> Iterator[int]:

@@ -73,7 +73,7 @@ def variable(made, container_name, ending):
     return found.get("value", "")
 
 
-_HEADERS = [{"name": "X-Probe", "value": "a b"}, {"name": "X-Empty", "value": ""}]
+_HEADERS = [{"name": "X-Probe", "value": "a $(b)"}, {"name": "X-Empty", "value": ""}]
 _HEALTH = {"httpGet": {"path": "/health", "port": 8000}}
 _UDP = {"containerPort": 8125, "protocol": "UDP"}
 
@@ -96,9 +96,10 @@ PODS = {
     )),
     "probes that stay": pod(model(
         startupProbe={"exec": {"command": ["true"]}},
-        livenessProbe={"httpGet": {"host": "127.0.0.1", "port": 8000}},
+        livenessProbe={"tcpSocket": {"port": 17014}},
         readinessProbe={"tcpSocket": {"port": "undeclared"}},
     )),
+    "probe with a host": pod(model(livenessProbe={"httpGet": {"host": "10.0.0.1", "port": 80}})),
     "hooks": pod(
         model(lifecycle=hook(sleep={"seconds": 20})),
         container("shell", lifecycle=hook(exec={"command": ["/bin/sh", "-c", "sleep 040"]})),
@@ -133,7 +134,7 @@ PODS = {
     "mesh annotations": pod(annotations={
         "config.linkerd.io/skip-inbound-ports": "",
         "traffic.sidecar.istio.io/excludeInboundPorts": "9090",
-        "a.example/b~c": "kept",
+        "a.example/b": "kept",
     }),
     "forty containers": pod(
         model(), *(container(f"c{n}", readinessProbe=_HEALTH) for n in range(39))

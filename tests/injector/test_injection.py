@@ -74,7 +74,7 @@ def test_probes_go_to_the_agent_which_gets_the_list_of_them():
         "1 /probe/model/startup/http/8000/",
         "1 /probe/model/liveness/https/8000/live?x=1&y=ü",
         "7 /probe/model/readiness/http/8000//ready",
-        " X-Probe: a b",
+        " X-Probe: a $$(b)",  # the kubelet makes $ of $$
         " X-Empty: ",
         "0 /drained/model",
     ]
@@ -91,10 +91,11 @@ def test_tcp_and_grpc_probes_become_http_probes():
     ]
 
 
-def test_probes_that_the_agent_cannot_run_stay():
-    after = named(gated("probes that stay"), "model")
+@pytest.mark.parametrize("name", ["probes that stay", "probe with a host"])
+def test_probes_that_the_agent_cannot_run_stay(name):
+    after = named(gated(name), "model")
     del after["lifecycle"]
-    assert after == named(PODS["probes that stay"], "model")
+    assert after == named(PODS[name], "model")
 
 
 def test_main_containers_wait_for_the_drain_unless_their_hook_does_other_work():

@@ -98,7 +98,7 @@ def test_injecting_twice_keeps_even_the_comments_and_an_upgrade_replaces_the_gat
 
 @each_text_form
 def test_a_file_may_be_saved_in_any_form(inject, save):
-    assert gates(inject(save(f"{PRETTY}---\n{PRETTY}")).out) == [OURS, OURS]
+    assert inject(save(f"{SERVICE}---\n{PRETTY}")).out.count("name: epochgate-agent\n") == 1
 
 
 def test_json_stays_json(inject):
