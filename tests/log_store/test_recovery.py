@@ -8,8 +8,11 @@ import pytest
 from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.sinks import cursor
+from sidecar.audit.sinks.exporter import MissingRecordsError, SinkError
 from sidecar.audit.store import stored_log
 from sidecar.audit.store.store import SET_ASIDE
+from tests.audit.journals import ORIGIN, make_journal, write_checkpoint
+from tests.audit.sinks.parts import Clock, RecordingExporter, ShipperRig
 from tests.log_store.parts import assert_complete, lines_of
 
 
@@ -108,14 +111,16 @@ async def test_a_store_that_has_lost_a_log_gets_what_the_sidecar_still_has(serve
     assert shipper.dropped == start.pruned
 
 
-async def test_records_that_a_store_has_lost_no_longer_count_as_confirmed(served, pod):
-    pod.write(3)
-    await pod.ship(served)
-    shutil.rmtree(served.copy_of(pod))
-    await served.restart()
-    pod.write(1)
-    await pod.ship(served, until_problem=True)
-    assert cursor.load(pod.folder.parent / "cursor.json", pod.key.name).seq == 0
+async def test_records_that_a_store_has_lost_no_longer_count_as_confirmed(tmp_path):
+    """The sidecar prunes by the stored cursor, also while the store fails after its answer."""
+    lines = make_journal(tmp_path / "audit", 4, 3)
+    exporter = RecordingExporter()
+    await ShipperRig(tmp_path / "audit", exporter, Clock()).run()
+    write_checkpoint(tmp_path / "audit", lines)
+    exporter.fail, exporter.always = [MissingRecordsError(0)], SinkError("down")
+    rig = ShipperRig(tmp_path / "audit", exporter, Clock())
+    assert cursor.load(rig.path, ORIGIN).seq == 3
+    await rig.run(until=lambda: cursor.load(rig.path, ORIGIN).seq == 0)
 
 
 async def test_a_store_that_was_restored_from_a_backup_is_filled_up(served, pod, tmp_path):
