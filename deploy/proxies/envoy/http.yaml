@@ -59,6 +59,12 @@ static_resources:
                       http_service:
                         server_uri: {uri: "http://127.0.0.1:17003", cluster: epochgate, timeout: 0.5s}
                         path_prefix: /authz/envoy
+                        # Keep these lines, with the space before `%`. If a question has the Content-Type
+                        # of gRPC and the gate is down, Envoy answers the question itself as gRPC does,
+                        # with status 200, and takes that for a permit. The space hides the type from
+                        # Envoy, and the gate ignores it.
+                        authorization_request:
+                          headers_to_add: [{key: content-type, value: " %REQ(content-type)%"}]
                         # After a denial, the client gets all headers and the body of the gate's answer.
                         authorization_response:
                           allowed_upstream_headers: {patterns: [{prefix: x-epochgate-}]}

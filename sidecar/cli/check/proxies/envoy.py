@@ -3,14 +3,16 @@
 Source: envoy/extensions/filters/http/ext_authz/v3/ext_authz.proto.
 """
 
+import contextlib
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review
+from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 FILTER_NAME = "envoy.filters.http.ext_authz"
+CONTENT_TYPE = "content-type"
 DENOMINATORS = {"TEN_THOUSAND": 10_000, "1": 10_000, "MILLION": 1_000_000, "2": 1_000_000}
 _LOCAL = re.compile(r"^(127\.0\.0\.1|localhost|::1|unix:|/.*\.sock)", re.MULTILINE)
 
@@ -158,8 +160,35 @@ def _check_question(found: _Filter, review: Review) -> None:
         review.warn(
             http.place,
             "allowed_headers is not set, so rules and halts that depend on a header do not see it",
-            'Set allowed_headers to {patterns: [{safe_regex: {regex: ".*"}}]}.',
+            "Ask over gRPC, or set the headers as deploy/proxies/envoy/http.yaml does.",
         )
+    is_replaced = any(
+        header.get("key").text.lower() == CONTENT_TYPE
+        and not header.get("value").text.startswith(("%", "application/grpc"))
+        for header in http.get("authorization_request", "headers_to_add").children()
+    )
+    if http.is_set and not is_replaced and not _has_type(found.settings.get("disallowed_headers")):
+        for headers in filter(_has_type, lists):
+            review.fail(
+                headers.place,
+                GRPC_TYPE_PASSES,
+                "Ask over gRPC, or add this to http_service, with the space: authorization_request:"
+                ' {headers_to_add: [{key: content-type, value: " %REQ(content-type)%"}]}',
+            )
+
+
+def _has_type(headers: Node) -> bool:
+    """Return whether a list of patterns matches the name of the header Content-Type."""
+    forms = {"exact": "{}", "prefix": "{}.*", "suffix": ".*{}", "contains": ".*{}.*"}
+    for pattern in headers.get("patterns").children():
+        regex = pattern.get("safe_regex", "regex").text
+        for key, form in forms.items():
+            if pattern.get(key).is_set:
+                regex = form.format(re.escape(pattern.get(key).text))
+        with contextlib.suppress(re.error):
+            if re.fullmatch(regex, CONTENT_TYPE, re.IGNORECASE):
+                return True
+    return False
 
 
 def _check_other_listeners(found: _Filter, asking: Sequence[_Filter], review: Review) -> None:

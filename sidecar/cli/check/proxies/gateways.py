@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review
+from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 INGRESS_NGINX = "nginx.ingress.kubernetes.io/"
 # Their fail-open switches are checked in other files.
@@ -20,6 +20,17 @@ def check(documents: Sequence[Node], review: Review) -> None:
             _check_ingress(document.get("metadata", "annotations"), review)
         elif kind and kind not in ISTIO_KINDS:
             _check_resource(document, review)
+            for section in (*document.find("externalAuth"), *document.find("extAuth")):
+                _check_headers(section, review)
+
+
+def _check_headers(section: Node, review: Review) -> None:
+    """Check the headers of a question over HTTP. Most gateways are built on Envoy."""
+    if section.get("http").is_set and review.names_gate(section.all_text()):
+        for headers in (section.get("http", "allowedHeaders"), section.get("headersToExtAuth")):
+            if "content-type" in headers.all_text().lower().split():
+                advice = "Ask over gRPC, or list only other headers."
+                review.fail(headers.place, GRPC_TYPE_PASSES, advice)
 
 
 def _check_routes(routes: Sequence[Node], review: Review) -> None:

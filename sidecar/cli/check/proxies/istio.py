@@ -5,10 +5,11 @@ The mesh configuration has the same form in a ConfigMap, an IstioOperator and He
 Source: istio.io/api, mesh/v1alpha1/config.proto and security/v1beta1/authorization_policy.proto.
 """
 
+import fnmatch
 from collections.abc import Sequence
 
 from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review
+from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 ALL_PATHS = {"*", "/*", "/{**}"}
 
@@ -52,8 +53,13 @@ def _check_provider(provider: Node, review: Review) -> bool:
         review.warn(
             http.place,
             f"{lists[0]} is not set, so rules and halts that depend on a header do not see it",
-            "List the headers that the policy reads, or use envoyExtAuthzGrpc, which sends all.",
+            "Use envoyExtAuthzGrpc, which sends all headers.",
         )
+    if not http.get("includeAdditionalHeadersInCheck", "content-type").is_set:
+        for header in (header for key in lists for header in http.get(key).children()):
+            if fnmatch.fnmatch("content-type", header.text.lower()):
+                advice = "Use envoyExtAuthzGrpc, or list only other headers."
+                review.fail(header.place, GRPC_TYPE_PASSES, advice)
     return True
 
 

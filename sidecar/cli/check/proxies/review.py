@@ -9,6 +9,11 @@ from sidecar.cli.check.proxies.documents import Node, Text
 PORTS = ("17002", "17003")
 TIMEOUT_MAX_S = 1.0
 USE_EXEMPT = "List health checks under `exempt` in the route table instead."
+# Envoy answers its own question as gRPC does if the question has this type and cannot be delivered.
+GRPC_TYPE_PASSES = (
+    "the question has the client's Content-Type, so Envoy forwards requests of the type "
+    "application/grpc while the gate is down or slow"
+)
 
 _UNITS_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400, "": 1}
 _DURATION_PART = re.compile(r"(\d+(?:\.\d*)?|\.\d+)(ns|us|ms|s|m|h|d|)")

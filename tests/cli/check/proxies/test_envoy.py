@@ -111,3 +111,24 @@ def test_a_matcher_around_the_filter_is_a_failure(tmp_path):
     [(result, text)] = check_files(tmp_path, {"envoy.yaml": yaml.dump(config)})
     assert result == "failed"
     assert "xds_matcher" in text
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [
+        ("headers_to_add:", "# headers_to_add:"),
+        ('" %REQ', '"%REQ'),
+        ("key: content-type", "key: a", 'safe_regex: {regex: ".*"}', "prefix: Content-"),
+    ],
+)
+def test_a_question_over_http_with_the_type_of_the_client_is_a_failure(tmp_path, edits):
+    expect(tmp_path, HTTP, edits, "failed", "allowed_headers", "application/grpc")
+
+
+@pytest.mark.parametrize(
+    "edits",
+    [('safe_regex: {regex: ".*"}', "prefix: x-"),
+     (OFF, "disallowed_headers: {patterns: [{exact: content-type}]}")],
+)  # fmt: skip
+def test_a_question_over_http_without_the_type_is_accepted(tmp_path, edits):
+    assert results(check_example(tmp_path, HTTP, "key: content-type", "key: a", *edits)) == ["ok"]

@@ -42,3 +42,8 @@ def test_fail_open_of_envoy_gateway_is_a_failure_for_the_gate(tmp_path, switch, 
 def test_satisfy_any_in_an_ingress_is_a_failure(tmp_path):
     [(result, text)] = check_files(tmp_path, {"ingress.yaml": INGRESS})
     assert (result, text[:30]) == ("failed", "ingress.yaml:5: satisfy is any")
+
+
+def test_a_question_over_http_with_the_type_of_the_client_is_a_failure(tmp_path):
+    edits = ("grpc: {}", "http: {allowedHeaders: [Content-Type]}")
+    expect(tmp_path, ROUTE, edits, "failed", "allowedHeaders", "application/grpc")

@@ -76,3 +76,9 @@ def test_an_envoy_filter_that_undoes_the_question_is_a_failure(tmp_path, patch):
     spec = {"configPatches": [{"match": match, "patch": patch}]}
     files = {"mesh.yaml": edited(MESH), "a.yaml": yaml.dump({"kind": "EnvoyFilter", "spec": spec})}
     assert [result for result, _ in check_files(tmp_path, files)] == ["failed"]
+
+
+@pytest.mark.parametrize(("header", "result"), [("'*'", "failed"), ("x-*", "ok")])
+def test_a_question_over_http_must_not_have_the_type_of_the_client(tmp_path, header, result):
+    edits = ("AuthzGrpc", "AuthzHttp", OPEN[0], f"includeRequestHeadersInCheck: [{header}]")
+    assert results(check_example(tmp_path, MESH, *edits)) == [result]
