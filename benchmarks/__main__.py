@@ -11,14 +11,25 @@ from typing import Any
 
 import click
 
-from benchmarks import bulk, events, figures, fresh, hostile, idle, own_server, proxy, rounds
+from benchmarks import (
+    bulk,
+    delegation,
+    events,
+    figures,
+    fresh,
+    hostile,
+    idle,
+    own_server,
+    proxy,
+    rounds,
+)
 from benchmarks.progress import Progress
 from benchmarks.report import write as write_report
 from benchmarks.rounds import Bench
 from sidecar.cli.output import console
 
 BENCHES: tuple[Bench, ...] = (
-    proxy.BENCH, fresh.BENCH, events.BENCH, bulk.BENCH, idle.BENCH, hostile.BENCH,
+    proxy.BENCH, fresh.BENCH, events.BENCH, bulk.BENCH, idle.BENCH, delegation.BENCH, hostile.BENCH,
 )  # fmt: skip
 ROUNDS = 3
 DECIDE_ROUNDS, DECIDE_LOOPS, DECIDE_S = 7, 20_000, 15
@@ -171,7 +182,7 @@ def _command(bench: Bench) -> click.Command:
     command = click.command(
         bench.name,
         help=bench.about,
-        epilog=f"\b\nExample:\n  python -m benchmarks {bench.name} --only haproxy --only epochgate",
+        epilog=f"\b\nExample:\n  python -m benchmarks {bench.name} --only envoy --only epochgate",
     )(_options(measure))
     command.params += [
         click.Option(["--rounds", "count"], type=click.IntRange(1), default=ROUNDS,

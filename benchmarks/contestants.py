@@ -265,14 +265,16 @@ class Envoy(Contestant):
         if self.asks:
             self._launch_constant("authz", authz, core, '""')
         path = self.folder / "envoy.json"
-        path.write_text(
-            json.dumps(envoy_config.config(self.port, self.upstream, authz, asks=self.asks))
-        )
+        path.write_text(json.dumps(self.config(authz)))
         command: list[str | Path] = [
             str(_envoy()), "-c", path, "--concurrency", str(WORKERS), "--log-level", "error",
             "--disable-hot-restart",
         ]  # fmt: skip
         self._launch("envoy", command, self.port, core)
+
+    def config(self, authz: int) -> dict[str, object]:
+        """Return its configuration; `authz` is the port of the nginx that it may ask."""
+        return envoy_config.config(self.port, self.upstream, authz, asks=self.asks)
 
 
 class EnvoyAuth(Envoy):
@@ -290,6 +292,7 @@ class Epochgate(Contestant):
 
     Attributes:
         package: Folder of the code; None for this checkout, which is not compiled.
+        listen: Further keys of the section `listen` of its configuration.
     """
 
     name = "epochgate"
@@ -297,6 +300,7 @@ class Epochgate(Contestant):
 
     def __init__(self, folder: Path, upstream: int, shape: Shape = Shape()) -> None:
         super().__init__(folder, upstream, shape)
+        self.listen: dict[str, object] = {}
         self._fleet: BenchmarkFleet | None = None
 
     @classmethod
@@ -307,6 +311,7 @@ class Epochgate(Contestant):
     def start(self) -> None:
         load_core, core = machine.cores()
         self._fleet = fleet = BenchmarkFleet(self.folder, self.shape.connections, self.package)
+        fleet.sidecar.spec["listen"].update(self.listen)
         with machine.pinned(load_core):
             fleet.start_with(self.upstream)
         with machine.pinned(core):

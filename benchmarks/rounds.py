@@ -82,6 +82,7 @@ class Bench:
         shape: Demands on a contestant's configuration.
         leaves_out: Contestant that does not take part -> reason.
         finish: Adds figures that need more than one contestant.
+        contestants: Who takes part.
     """
 
     name: str
@@ -95,11 +96,12 @@ class Bench:
     shape: Shape = field(default_factory=Shape)
     leaves_out: Mapping[str, str] = field(default_factory=dict)
     finish: Callable[[dict[str, float]], None] = lambda _: None
+    contestants: Sequence[type[Contestant]] = ALL
 
 
 def planned_s(bench: Bench, rounds: int) -> float:
     """Return the expected duration of all rounds of a workload."""
-    return rounds * bench.seconds * (len(ALL) - len(bench.leaves_out))
+    return rounds * bench.seconds * (len(bench.contestants) - len(bench.leaves_out))
 
 
 def run(
@@ -194,15 +196,15 @@ def _start(contestant: Contestant) -> None:
 
 def _chosen(bench: Bench, only: Sequence[str]) -> tuple[list[type[Contestant]], dict[str, str]]:
     """Return the contestants that take part, and the reasons why others do not."""
-    unknown = set(only) - {kind.name for kind in ALL}
+    unknown = set(only) - {kind.name for kind in bench.contestants}
     if unknown:
-        names = ", ".join(repr(kind.name) for kind in ALL)
+        names = ", ".join(repr(kind.name) for kind in bench.contestants)
         raise click.UsageError(f"no contestant {', '.join(sorted(unknown))}; there are {names}")
     for program, there in (("wrk", load.installed()), ("nginx", not Nginx.missing())):
         if not there:
             raise click.ClickException(f"{program} is not installed; apt-get install {program}")
     chosen, skipped = [], {}
-    for kind in ALL:
+    for kind in bench.contestants:
         missing = kind.missing()
         if (only and kind.name not in only) or kind.name in bench.leaves_out:
             continue
@@ -219,7 +221,7 @@ def add_ratios(bench: Bench, measured: list[dict[str, float]]) -> None:
     for ratio, figure in bench.ratios.items():
         others = {
             f"ratio: {ratio} against {kind.name}": f"{kind.name}: {figure}"
-            for kind in ALL
+            for kind in bench.contestants
             if kind.name != OURS
         }
         ratios = figures.ratios(measured, f"{OURS}: {figure}", others)

@@ -55,6 +55,15 @@ COLUMNS: dict[str, Columns] = {
         ("MiB with all connections", "memory with them, MiB"),
         ("idle: CPU ms/s", "idle CPU, ms per s"),
     ),
+    "delegation": (
+        ("steady: CPU µs", "steady: CPU, µs per request"),
+        ("of these, the gate beside Envoy", "steady: CPU, µs per request, sidecar"),
+        ("steady: added p50 µs", "steady: added p50, µs"),
+        ("steady: added p99 µs", "steady: added p99, µs"),
+        ("one: CPU µs", "one: CPU, µs per request"),
+        ("one: added p50 µs", "one: added p50, µs"),
+        ("one: requests/s", "one: per second"),
+    ),
 }
 HOSTILE: Columns = (
     ("normal client: p50 µs", "good p50, µs"),
@@ -86,6 +95,7 @@ RATIOS: dict[str, Columns] = {
         ("download: CPU", "down: CPU"),
     ),
     "idle": (("memory", "memory"),),
+    "delegation": (("steady: CPU", "steady: CPU"), ("one: CPU", "one: CPU")),
 }
 
 
