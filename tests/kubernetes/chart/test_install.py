@@ -82,16 +82,25 @@ def test_the_notes_lead_from_an_empty_cluster_to_a_signed_epoch(
         )
         assert re.findall(r"^(chat|other) ", shown.stdout, re.MULTILINE) == ["chat", "other"]
         assert "127.0.0.1:8080" in (folder / "chat.routes.yaml").read_text()
-        # Helm takes over what `epochgate cluster credentials` has created.
+        # Helm takes over what `epochgate cluster credentials` has created, and can change it.
+        api.patch("Secret", "epochgate-log-store", {"stringData": {"token": "new"}}, NAMESPACE)
+        values["services"]["chat"]["port"] = 8081
         assert "cluster credentials" not in upgrade(cluster, values).stdout
+        assert content(api.get("Secret", CREDENTIALS, "not-yet")) == {"log-store": "new"}
     finally:
         api.delete("Namespace", "not-yet")
 
 
 @pytest.mark.usefixtures("operator")
 def test_a_trial_is_installed_and_upgraded(cluster, api, release, folder, make_trust):
-    models = cluster.namespace()
-    values = {"trust": release.trust, "namespaces": [models], "injection": {"mode": "webhook"}}
+    models, managed = cluster.namespace(), cluster.namespace()
+    own = {"kind": "Secret", "metadata": {"name": CREDENTIALS}, "stringData": {"reader": "own"}}
+    api.create(own, managed)
+    values = {
+        "trust": release.trust,
+        "namespaces": [models, managed],
+        "injection": {"mode": "webhook"},
+    }
     notes = upgrade(cluster, values).stdout
     assert api.get("Secret", CREDENTIALS, models) is None
     assert f"epochgate cluster credentials {models}" in notes
@@ -118,6 +127,7 @@ def test_a_trial_is_installed_and_upgraded(cluster, api, release, folder, make_t
         "reader": (folder / "trust/reader").read_text(),
         "log-store": (folder / "trust/token").read_text(),
     }
+    assert content(api.get("Secret", CREDENTIALS, managed)) == {"reader": "own"}
     assert api.get("NetworkPolicy", "epochgate-gated", models)
     assert "for name in authority-1 authority-2 peer-1 peer-2 peer-3; do" in notes
     replaced_at_once = [
