@@ -1382,3 +1382,768 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: "1Gi"}}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: epochgate-changes
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+  annotations:
+    epochgate.io/checksum: "d22353029dbf1a3daaf6f42606e1e1baddb95f14905523f5052a5c197cf8adb7"
+    epochgate.io/namespace: "epochgate-system"
+    epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - UPDATE
+      resources:
+      - pods
+      - pods/status
+      - pods/ephemeralcontainers
+      scope: '*'
+  validations:
+  - expression: size(variables.metadataFaults) == 0
+    messageExpression: '"The gate depends on " + string(variables.metadataFaults[0])
+      + ", which cannot be changed after the pod was created. Replace the pod, for example
+      with `kubectl rollout restart`."'
+    reason: Forbidden
+  - expression: size(variables.imageFaults) == 0
+    messageExpression: '"The image of the container " + string(variables.imageFaults[0])
+      + " cannot be changed in this pod, because the new image could serve without the
+      gate. Replace the pod, for example with `kubectl rollout restart`."'
+    reason: Forbidden
+  - expression: size(variables.privilegedFaults) == 0
+    messageExpression: '"The container " + string(variables.privilegedFaults[0]) + "
+      is privileged, so it could go around the gate. Remove `privileged`, and request
+      devices as resources."'
+    reason: Forbidden
+  - expression: size(variables.capabilityFaults) == 0
+    messageExpression: '"The capability " + string(variables.capabilityFaults[0]) +
+      " could open a way around the gate. Remove it. If the container belongs to a service
+      mesh, add its image to admission.meshImages of the chart, and leave its command,
+      hooks and programs unchanged."'
+    reason: Forbidden
+  - expression: size(variables.userFaults) == 0
+    messageExpression: '"The user " + string(variables.userFaults[0]) + " is reserved,
+      because the network rules recognise the gate and the proxies of meshes by their
+      users. Choose another runAsUser."'
+    reason: Forbidden
+  - expression: size(variables.volumeFaults) == 0
+    messageExpression: '"The container " + string(variables.volumeFaults[0]) + " mounts
+      a volume of the gate, so it could read its keys or change its state. Remove the
+      mount."'
+    reason: Forbidden
+  - expression: size(variables.secretFaults) == 0
+    messageExpression: '"Only the gate may read the Secret epochgate-credentials. Remove
+      it from " + string(variables.secretFaults[0]) + "."'
+    reason: Forbidden
+  - expression: size(variables.debugTargetFaults) == 0
+    messageExpression: '"The ephemeral container " + string(variables.debugTargetFaults[0])
+      + " would share the processes of the gate. Choose another --target."'
+    reason: Forbidden
+  - expression: size(variables.debugContainerFaults) == 0
+    messageExpression: '"The ephemeral container " + string(variables.debugContainerFaults[0])
+      + " could reach the service on 127.0.0.1, without the gate. An administrator of
+      the cluster can permit this for a while with the label epochgate.io/debug=true
+      on the namespace."'
+    reason: Forbidden
+  variables:
+  - expression: '["epochgate-intercept","epochgate","epochgate-agent"]'
+    name: ownNames
+  - expression: oldObject.metadata.?annotations[?'epochgate.io/trust'].hasValue()
+    name: hasGate
+  - expression: '["epochgate.io/config","epochgate.io/trust"].filter(key, object.metadata.?annotations[?key]
+      != oldObject.metadata.?annotations[?key]).map(key, ''the annotation '' + key)
+      + ["epochgate.io/service"].filter(key, variables.hasGate && object.metadata.?labels[?key]
+      != oldObject.metadata.?labels[?key]).map(key, ''the label '' + key)'
+    name: metadataFaults
+  - expression: oldObject.spec.?initContainers.orValue([]) + oldObject.spec.containers
+    name: before
+  - expression: object.spec.?initContainers.orValue([]) + object.spec.containers
+    name: after
+  - expression: 'variables.before.map(c, c.image) == variables.after.map(c, c.image)
+      ? [] : variables.after.filter(now, variables.before.exists(old, old.name == now.name
+      && old.image != now.image && (!variables.hasGate || now.name in variables.ownNames
+      || [old, now].map(c, ["docker.io/istio/proxyv2","gcr.io/istio-release/proxyv2","registry.istio.io/release/proxyv2","cr.l5d.io/linkerd/proxy","cr.l5d.io/linkerd/proxy-init","ghcr.io/linkerd/proxy","ghcr.io/linkerd/proxy-init"].exists(i,
+      c.image == i || c.image.startsWith(i + ''@'') || c.image.startsWith(i + '':'')
+      && !c.image.substring(size(i)).contains(''/''))) == [true, false])) ).map(c, c.name)'
+    name: imageFaults
+  - expression: oldObject.spec.?ephemeralContainers.orValue([]).map(c, c.name)
+    name: earlierNames
+  - expression: object.spec.?ephemeralContainers.orValue([]).filter(c, !(c.name in variables.earlierNames))
+    name: others
+  - expression: '['''']'
+    name: meshNames
+  - expression: '['''']'
+    name: meshInitNames
+  - expression: '[17117, 1337, 2102]'
+    name: reservedUsers
+  - expression: '["epochgate-config","epochgate-credentials","epochgate-state","epochgate-no-token"]'
+    name: gateVolumes
+  - expression: variables.others.filter(c, c.?securityContext.?privileged.orValue(false)).map(c,
+      c.name)
+    name: privilegedFaults
+  - expression: variables.others.map(c, c.?securityContext.?capabilities.?add.orValue([]).filter(a,
+      !(a.upperAscii().replace('CAP_', '') in ["AUDIT_WRITE","CHOWN","DAC_OVERRIDE","FOWNER","FSETID","IPC_LOCK","KILL","MKNOD","NET_BIND_SERVICE","SETFCAP","SETGID","SETPCAP","SETUID","SYS_CHROOT","SYS_NICE","SYS_PTRACE","SYS_RESOURCE"])
+      && !(a in ["NET_ADMIN","NET_RAW"] && c.name in variables.meshInitNames) ).map(a,
+      a + ' of the container ' + c.name)).filter(found, size(found) > 0).map(found,
+      found[0])
+    name: capabilityFaults
+  - expression: variables.others.filter(c, c.?securityContext.?runAsUser.orValue(0)
+      in variables.reservedUsers && (c.securityContext.runAsUser == 17117 || !(c.name
+      in variables.meshNames)) ).map(c, string(c.securityContext.runAsUser) + ' of the
+      container ' + c.name)
+    name: containerUserFaults
+  - expression: variables.others.filter(c, c.?volumeMounts.orValue([]).exists(m, m.name
+      in variables.gateVolumes)).map(c, c.name)
+    name: volumeFaults
+  - expression: variables.containerUserFaults
+    name: userFaults
+  - expression: variables.others.filter(c, (c.?env.orValue([]).exists(e, has(e.valueFrom)
+      && e.valueFrom.?secretKeyRef.?name.orValue('') == 'epochgate-credentials') ||
+      c.?envFrom.orValue([]).exists(e, e.?secretRef.?name.orValue('') == 'epochgate-credentials'))).map(c,
+      'the container ' + c.name)
+    name: secretFaults
+  - expression: variables.others.filter(c, c.?targetContainerName.orValue('') in variables.ownNames).map(c,
+      c.name)
+    name: debugTargetFaults
+  - expression: variables.others.filter(c, namespaceObject.metadata.?labels[?'epochgate.io/debug'].orValue('')
+      != 'true') .map(c, c.name)
+    name: debugContainerFaults
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: epochgate-scheduling
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+  annotations:
+    epochgate.io/checksum: "7d7639b3e27e3fee8a5bd191b2338b60884648a41224d247f279eaf259dfc56d"
+    epochgate.io/namespace: "epochgate-system"
+    epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - bindings
+      - pods/binding
+      scope: '*'
+  validations:
+  - expression: size(variables.metadataFaults) == 0
+    messageExpression: '"The gate depends on " + string(variables.metadataFaults[0])
+      + ", which cannot be changed after the pod was created. Replace the pod, for example
+      with `kubectl rollout restart`."'
+    reason: Forbidden
+  variables:
+  - expression: '["epochgate.io/config","epochgate.io/trust"].filter(key, object.metadata.?annotations[?key].hasValue())
+      .map(key, ''the annotation '' + key) + ["epochgate.io/service"].filter(key, object.metadata.?labels[?key].hasValue())
+      .map(key, ''the label '' + key)'
+    name: metadataFaults
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: epochgate-port-forward
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+  annotations:
+    epochgate.io/checksum: "d2b7520773ef7cfe2afe02eb7a1943072b80763b5714d00c3ecb0f8c45811f25"
+    epochgate.io/namespace: "epochgate-system"
+    epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CONNECT
+      resources:
+      - pods/portforward
+      scope: '*'
+  validations:
+  - expression: namespaceObject.metadata.?labels[?'epochgate.io/debug'].orValue('')
+      == 'true'
+    message: A forwarded port would reach the service on 127.0.0.1, without the gate.
+      Connect to the Service or to the address of the pod. An administrator of the cluster
+      can permit port-forward for a while with the label epochgate.io/debug=true on
+      the namespace.
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: epochgate-namespaces
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+  annotations:
+    epochgate.io/checksum: "39add852bdbfadfcf7593d72eabb5392e16dac07459b4d53cb427df77e0aa958"
+    epochgate.io/namespace: "epochgate-system"
+    epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchExpressions:
+      - key: epochgate.io/gate
+        operator: Exists
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - namespaces
+      - namespaces/status
+      - namespaces/finalize
+      scope: '*'
+  validations:
+  - expression: size(variables.valueFaults) == 0
+    messageExpression: '"The label epochgate.io/gate has the value \"" + string(variables.valueFaults[0])
+      + "\", which does not switch the gate on. Use the value \"required\", or remove
+      the label."'
+    reason: Forbidden
+  - expression: size(variables.systemFaults) == 0
+    messageExpression: '"The namespace " + string(variables.systemFaults[0]) + " cannot
+      be gated, because gates need its pods. Put your services into another namespace."'
+    reason: Forbidden
+  - expression: size(variables.administratorFaults) == 0 || authorizer.group('admissionregistration.k8s.io').resource('validatingadmissionpolicybindings').name('epochgate-pods').check('delete').allowed()
+    messageExpression: '"Changing " + string(variables.administratorFaults[0]) + " of
+      a gated namespace could open a way around the gate. Ask an administrator of the
+      cluster, who may delete ValidatingAdmissionPolicyBindings."'
+    reason: Forbidden
+  variables:
+  - expression: oldObject != null && oldObject.metadata.?labels[?'epochgate.io/gate'].orValue('')
+      == 'required'
+    name: wasGated
+  - expression: '[?object.metadata.?labels[?''epochgate.io/gate'']].filter(value, oldObject
+      == null || oldObject.metadata.?labels[?''epochgate.io/gate''] != optional.of(value))'
+    name: newValues
+  - expression: variables.newValues.filter(value, value != 'required')
+    name: valueFaults
+  - expression: '[object.metadata.name].filter(name, size(variables.newValues) > 0 &&
+      name in ["kube-system","epochgate-system"])'
+    name: systemFaults
+  - expression: '!variables.wasGated ? [] : [''epochgate.io/gate'', ''epochgate.io/mode'',
+      ''epochgate.io/debug''].filter(key, object.metadata.?labels[?key] != oldObject.metadata.?labels[?key]).map(key,
+      ''the label '' + key) + [''pod-security.kubernetes.io/enforce''].filter(key, (object.metadata.?labels[?key].orValue('''')
+      in [''baseline'', ''restricted'']) != (oldObject.metadata.?labels[?key].orValue('''')
+      in [''baseline'', ''restricted''])).map(key, ''the label '' + key) + [''epochgate.io/services'',
+      ''epochgate.io/allow-exclude-ports''].filter(key, object.metadata.?annotations[?key]
+      != oldObject.metadata.?annotations[?key]).map(key, ''the annotation '' + key)'
+    name: administratorFaults
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: epochgate-pods
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+  annotations:
+    epochgate.io/checksum: "2cfd8e9c480fe1f2958f3389263a648c40e882bbabc4f4fa317076b48d3e5903"
+    epochgate.io/namespace: "epochgate-system"
+    epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector: {}
+    resourceRules:
+    - apiGroups:
+      - ""
+      apiVersions:
+      - v1
+      operations:
+      - CREATE
+      resources:
+      - pods
+      scope: '*'
+  validations:
+  - expression: request.operation != 'CREATE' || variables.refusal == ''
+    messageExpression: variables.refusal
+    reason: Forbidden
+  - expression: size(variables.serviceNameFaults) == 0
+    messageExpression: '"This namespace does not permit the service " + string(variables.serviceNameFaults[0])
+      + ". Use a name from its annotation epochgate.io/services, or ask an administrator
+      of the cluster to add the name there."'
+    reason: Forbidden
+  - expression: size(variables.excludedPortFaults) == 0
+    messageExpression: '"This namespace does not permit " + string(variables.excludedPortFaults[0])
+      + " in the annotation epochgate.io/exclude-ports. Remove it, or ask an administrator
+      of the cluster to add it to the namespace''s annotation epochgate.io/allow-exclude-ports."'
+    reason: Forbidden
+  - expression: size(variables.missingGateFaults) == 0
+    messageExpression: '"This namespace requires the gate, but the pod lacks the init
+      container " + string(variables.missingGateFaults[0]) + ". Check the injector with
+      `epochgate check --cluster`, or add the gate with `epochgate inject`."'
+    reason: Forbidden
+  - expression: size(variables.alteredGateFaults) == 0
+    messageExpression: '"The gate was changed in " + string(variables.alteredGateFaults[0])
+      + ". Remove the containers of the gate from the manifest, or write them again
+      with `epochgate inject`. If another injector makes this change, exclude these
+      containers from it."'
+    reason: Forbidden
+  - expression: size(variables.meshProxyFaults) == 0
+    messageExpression: '"The container " + string(variables.meshProxyFaults[0]) + "
+      has the name of a mesh''s proxy, but not its image and command. Rename it, or
+      add them to admission.meshImages and admission.meshCommands of the chart."'
+    reason: Forbidden
+  - expression: size(variables.privilegedFaults) == 0
+    messageExpression: '"The container " + string(variables.privilegedFaults[0]) + "
+      is privileged, so it could go around the gate. Remove `privileged`, and request
+      devices as resources."'
+    reason: Forbidden
+  - expression: size(variables.capabilityFaults) == 0
+    messageExpression: '"The capability " + string(variables.capabilityFaults[0]) +
+      " could open a way around the gate. Remove it. If the container belongs to a service
+      mesh, add its image to admission.meshImages of the chart, and leave its command,
+      hooks and programs unchanged."'
+    reason: Forbidden
+  - expression: size(variables.userFaults) == 0
+    messageExpression: '"The user " + string(variables.userFaults[0]) + " is reserved,
+      because the network rules recognise the gate and the proxies of meshes by their
+      users. Choose another runAsUser."'
+    reason: Forbidden
+  - expression: size(variables.orderFaults) == 0
+    messageExpression: '"The init container " + string(variables.orderFaults[0]) + "
+      would run before the gate, so it could serve requests without it. Put it after
+      the containers of the gate."'
+    reason: Forbidden
+  - expression: size(variables.volumeFaults) == 0
+    messageExpression: '"The container " + string(variables.volumeFaults[0]) + " mounts
+      a volume of the gate, so it could read its keys or change its state. Remove the
+      mount."'
+    reason: Forbidden
+  - expression: size(variables.secretFaults) == 0
+    messageExpression: '"Only the gate may read the Secret epochgate-credentials. Remove
+      it from " + string(variables.secretFaults[0]) + "."'
+    reason: Forbidden
+  - expression: size(variables.hostPathFaults) == 0
+    messageExpression: '"The hostPath of the volume " + string(variables.hostPathFaults[0])
+      + " could give access to the gate or to the container runtime. Mount only the
+      folder that the service needs, with a path without `..`."'
+    reason: Forbidden
+  - expression: size(variables.hostPortFaults) == 0
+    messageExpression: '"The port " + string(variables.hostPortFaults[0]) + " is not
+      gated, so a hostPort would open it to everybody who can reach the node. Remove
+      hostPort."'
+    reason: Forbidden
+  - expression: size(variables.sysctlFaults) == 0
+    messageExpression: '"The sysctl " + string(variables.sysctlFaults[0]) + " would
+      make 127.0.0.1 of the pod reachable from outside. Remove it."'
+    reason: Forbidden
+  variables:
+  - expression: object.metadata.?labels[?'epochgate.io/service'] .or(object.metadata.?labels[?'app.kubernetes.io/name'])
+      .or(object.metadata.?labels[?'app']).orValue('')
+    name: service
+  - expression: 'namespaceObject.metadata.?labels[?''pod-security.kubernetes.io/enforce''].orValue('''')
+      in [''baseline'', ''restricted''] || namespaceObject.metadata.?labels[?''epochgate.io/mode''].orValue('''')
+      == ''port'' ? ''port'' : ''redirect'''
+    name: mode
+  - expression: 'variables.mode == ''port'' ? "127.0.0.1:17001" : "[::]:17001"'
+    name: inbound
+  - expression: 'variables.mode == ''port'' ? "false" : "true"'
+    name: transparent
+  - expression: object.metadata.?annotations[?'epochgate.io/exclude-ports'].orValue('')
+    name: exclude
+  - expression: object.spec.?initContainers.orValue([])
+    name: initContainers
+  - expression: (variables.initContainers.filter(c, c.?restartPolicy.orValue('') ==
+      'Always') + object.spec.containers) .filter(c, !(c.name in ["epochgate-intercept","epochgate","epochgate-agent","istio-proxy","linkerd-proxy"]))
+    name: workloads
+  - expression: |-
+      variables.mode != 'port' ? '' : variables.workloads.map(c,
+        c.?ports.orValue([]).filter(p, p.?protocol.orValue('TCP') == 'TCP').map(p, string(p.containerPort)).join(',')
+      ).filter(text, text != '').join(',')
+    name: ports
+  - expression: |-
+      variables.workloads.map(c, (
+        [?c.?startupProbe, ?c.?livenessProbe, ?c.?readinessProbe]
+          .filter(p, has(p.httpGet) && string(p.httpGet.port) == '17014')
+          .map(p, string(p.?timeoutSeconds.orValue(1)) + ' ' + p.httpGet.?path.orValue('/')
+            + p.httpGet.?httpHeaders.orValue([]).map(h, '\n ' + h.name + ': ' + h.value).join(''))
+        + [?c.?lifecycle.?preStop.?httpGet].filter(get, string(get.port) == '17014')
+          .map(get, '0 ' + get.?path.orValue('/')
+            + get.?httpHeaders.orValue([]).map(h, '\n ' + h.name + ': ' + h.value).join(''))
+      ).join('\n')).filter(text, text != '').join('\n').replace('$', '$$')
+    name: probes
+  - expression: |-
+      (variables.initContainers + object.spec.containers).filter(c, c.name == 'istio-proxy').map(c,
+        c.?env.orValue([]).filter(e, e.name == 'ISTIO_KUBE_APP_PROBERS').map(e, e.?value.orValue('')).join('')
+      ).join('')
+    name: istioProbes
+  - expression: |-
+      [600, ([5] + variables.workloads
+        .filter(c, c.?lifecycle.?preStop.?httpGet.hasValue()).map(c, c.lifecycle.preStop.httpGet)
+        .filter(get, string(get.port) == '17014' && get.?path.orValue('').matches('^/drained/[^/]+/sleep/[0-9]{1,9}$'))
+        .map(get, int(get.path.split('/')[4]))).max()].min()
+    name: delay
+  - expression: |-
+      [int(object.spec.?terminationGracePeriodSeconds.orValue(30)),
+       variables.delay + 40].max()
+    name: gracePeriod
+  - expression: string(variables.delay) + 's'
+    name: drainDelay
+  - expression: string([3600, variables.gracePeriod - variables.delay - 15].min()) +
+      's'
+    name: drainTimeout
+  - expression: |-
+      !variables.service.matches('^[a-z0-9][a-z0-9._-]{0,62}$')
+        ? "The gate needs the name of the service. Give the pod the label epochgate.io/service, app.kubernetes.io/name or app, with a value of lower-case letters, digits, dots, hyphens and underscores."
+      : object.spec.?hostNetwork.orValue(false)
+        ? "A pod that uses the network of its node cannot be gated. Remove hostNetwork."
+      : object.spec.?shareProcessNamespace.orValue(false) || object.spec.?hostPID.orValue(false)
+        ? "A pod whose containers can see the processes of the gate cannot be gated. Remove shareProcessNamespace and hostPID."
+      : object.spec.?os.?name.orValue('') == 'windows'
+        ? "The gate runs only on Linux, so a Windows pod cannot be gated."
+      : variables.workloads.exists(c, c.?ports.orValue([]).exists(p, p.containerPort in [17001,17011,17014,4140,4143,4190,4191,15000,15001,15004,15006,15008,15020,15021,15053,15090]))
+        ? "The gate needs the ports 17001, 17011 and 17014 of the pod, and it cannot gate the ports of Linkerd and Istio (several from 4140 to 4191 and from 15000 to 15090). Move the container to another port."
+      : !variables.exclude.matches("^([1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?(,[1-9][0-9]{0,4}(-[1-9][0-9]{0,4})?)*)?$")
+        ? "The annotation epochgate.io/exclude-ports must list ports and ranges with commas and without spaces, such as \"6379,32768-60999\"."
+      : variables.mode == 'port' && variables.ports == ''
+        ? "This namespace does not permit interception, so the gate must know the port of the service. Declare it as a containerPort, and let the service listen on 127.0.0.1."
+      : variables.mode == 'port' && variables.workloads.exists(c, c.?ports.orValue([]).exists(p,
+          p.?protocol.orValue('TCP') != 'TCP' && !(string(p.containerPort) in variables.exclude.split(','))))
+        ? "This namespace does not permit interception, so a UDP or SCTP port would be reachable without the gate. Remove the port, or list it in the annotation epochgate.io/exclude-ports."
+      : variables.mode == 'redirect' && (variables.initContainers + object.spec.containers).exists(c,
+          c.name in {"istio-proxy":1337,"linkerd-proxy":2102} && c.?securityContext.?runAsUser.hasValue()
+          && c.securityContext.runAsUser != {"istio-proxy":1337,"linkerd-proxy":2102}[c.name])
+        ? "The gate recognises the proxy of a service mesh by its user, which must be 1337 for Istio and 2102 for Linkerd, so Istio's interceptionMode TPROXY is not possible either. Use the defaults of the mesh, or give the namespace the label epochgate.io/mode=port."
+      : ''
+    name: refusal
+  - expression: '{"port":["epochgate","epochgate-agent"],"redirect":["epochgate-intercept","epochgate","epochgate-agent"]}[string(variables.mode)]'
+    name: ownNames
+  - expression: variables.initContainers.filter(c, c.name in variables.ownNames)
+    name: own
+  - expression: variables.initContainers.filter(c, !(c.name in variables.ownNames))
+      + object.spec.containers
+    name: others
+  - expression: variables.others.filter(c, ["docker.io/istio/proxyv2","gcr.io/istio-release/proxyv2","registry.istio.io/release/proxyv2","cr.l5d.io/linkerd/proxy","cr.l5d.io/linkerd/proxy-init","ghcr.io/linkerd/proxy","ghcr.io/linkerd/proxy-init"].exists(i,
+      c.image == i || c.image.startsWith(i + '@') || c.image.startsWith(i + ':') &&
+      !c.image.substring(size(i)).contains('/')) && (!has(c.command) || size(c.command)
+      == 1 && c.command[0] in ["/usr/lib/linkerd/linkerd2-network-validator","/usr/lib/linkerd/linkerd2-proxy-identity","/usr/lib/linkerd/linkerd2-proxy-init"]))
+    name: meshContainers
+  - expression: variables.meshContainers.map(c, c.name)
+    name: meshNames
+  - expression: variables.meshContainers.filter(c, !has(c.envFrom) && c.?env.orValue([]).all(e,
+      !e.name.matches("^(LD_|GCONV_|XTABLES_|PATH$)")) && c.?volumeMounts.orValue([]).all(m,
+      m.mountPath.matches("^(/\\.?[^/.][^/]*)+/?$") && !m.mountPath.matches("^/(s?bin|lib|(usr|etc)/?$|usr/(local|s?bin|lib)|etc/(ld\\.so|alternatives))"))
+      && [c.?lifecycle.?postStart.?exec.?command.orValue([]), c.?lifecycle.?preStop.?exec.?command.orValue([]),
+      c.?startupProbe.?exec.?command.orValue([]), c.?livenessProbe.?exec.?command.orValue([]),
+      c.?readinessProbe.?exec.?command.orValue([])].all(words, size(words) == 0 || words.join('
+      ').matches("^pilot-agent (wait|request)( |$)"))).map(c, c.name)
+    name: meshInitNames
+  - expression: '[17117] + (variables.mode == ''redirect'' ? [1337, 2102] : [])'
+    name: reservedUsers
+  - expression: variables.exclude.split(',').filter(entry, entry != '')
+    name: excludedEntries
+  - expression: '["epochgate-config","epochgate-credentials","epochgate-state","epochgate-no-token"]'
+    name: gateVolumes
+  - expression: variables.others.filter(c, c.?securityContext.?privileged.orValue(false)).map(c,
+      c.name)
+    name: privilegedFaults
+  - expression: variables.others.map(c, c.?securityContext.?capabilities.?add.orValue([]).filter(a,
+      !(a.upperAscii().replace('CAP_', '') in ["AUDIT_WRITE","CHOWN","DAC_OVERRIDE","FOWNER","FSETID","IPC_LOCK","KILL","MKNOD","NET_BIND_SERVICE","SETFCAP","SETGID","SETPCAP","SETUID","SYS_CHROOT","SYS_NICE","SYS_PTRACE","SYS_RESOURCE"])
+      && !(a in ["NET_ADMIN","NET_RAW"] && c.name in variables.meshInitNames) ).map(a,
+      a + ' of the container ' + c.name)).filter(found, size(found) > 0).map(found,
+      found[0])
+    name: capabilityFaults
+  - expression: variables.others.filter(c, c.?securityContext.?runAsUser.orValue(0)
+      in variables.reservedUsers && (c.securityContext.runAsUser == 17117 || !(c.name
+      in variables.meshNames)) ).map(c, string(c.securityContext.runAsUser) + ' of the
+      container ' + c.name)
+    name: containerUserFaults
+  - expression: variables.others.filter(c, c.?volumeMounts.orValue([]).exists(m, m.name
+      in variables.gateVolumes)).map(c, c.name)
+    name: volumeFaults
+  - expression: '["EPOCHGATE_LISTEN__INBOUND=" + string(variables.inbound), "EPOCHGATE_LISTEN__TRANSPARENT="
+      + string(variables.transparent), "EPOCHGATE_POD_MODE=" + string(variables.mode),
+      "EPOCHGATE_POD_EXCLUDE=" + string(variables.exclude)]'
+    name: interceptWantedVariables
+  - expression: 'variables.own.filter(c, c.name == "epochgate-intercept").map(c, c.image
+      != "__IMAGE__" ? ''the image'' : c.?command.orValue([]) != ["epochgate","intercept","install","--config","/etc/epochgate/config/sidecar.yaml"]
+      ? ''the command'' : c.?args.orValue([]) != [] ? ''the arguments'' : c.?workingDir.orValue('''')
+      != "/" ? ''workingDir'' : c.?restartPolicy.orValue('''') != "" ? ''restartPolicy''
+      : c.?terminationMessagePath.orValue(''/dev/termination-log'') != ''/dev/termination-log''
+      ? ''terminationMessagePath'' : has(c.envFrom) || ![c.?env.orValue([]).filter(e,
+      e.name in ["EPOCHGATE_LISTEN__INBOUND","EPOCHGATE_LISTEN__TRANSPARENT","EPOCHGATE_POD_MODE","EPOCHGATE_POD_EXCLUDE"]
+      || e.name.matches("^(EPOCHGATE_|PYTHON|_+PY|LD_|GLIBC_|GCONV_|MALLOC_|OPENSSL_|SSL|AIOHTTP_|GRPC_|UV_|PROMETHEUS_|NFT|XTABLES_|(PATH|LOCPATH|NLSPATH|ENV|BASH_ENV|HOSTALIASES|LOCALDOMAIN|RES_OPTIONS)$)")).map(e,
+      has(e.valueFrom) ? e.name + '' from '' + e.valueFrom.?fieldRef.?fieldPath.orValue('''')
+      : e.name + ''='' + (e.name in [] ? '''' : e.?value.orValue(''''))) ].all(found,
+      sets.equivalent(found, variables.interceptWantedVariables)) ? ''the variables''
+      : has(c.volumeDevices) || !sets.equivalent(["epochgate-config true /etc/epochgate/config","epochgate-no-token
+      true /var/run/secrets/kubernetes.io/serviceaccount"], c.?volumeMounts.orValue([]).filter(m,
+      m.name in variables.gateVolumes || !m.mountPath.matches("^(/\\.?[^/.][^/]*)+/?$")
+      || !["/var/run/secrets","/var/run/datadog","/etc/localtime","/usr/share/zoneinfo"].exists(p,
+      (m.mountPath + ''/'').startsWith(p + ''/''))).map(m, has(m.subPath) || has(m.subPathExpr)
+      ? '''' : m.name + '' '' + string(m.?readOnly.orValue(false)) + '' '' + m.mountPath))
+      ? ''the mounts'' : c.?lifecycle.?postStart.hasValue() || c.?lifecycle.?stopSignal.hasValue()
+      || c.?lifecycle.?preStop.?exec.?command.orValue([]) != [] ? ''the hooks'' : c.?startupProbe.?exec.hasValue()
+      || c.?livenessProbe.?exec.hasValue() || c.?readinessProbe.?exec.hasValue() ? ''the
+      probes'' : c.?securityContext.?privileged.orValue(false) || c.?securityContext.?procMount.orValue(''Default'')
+      != ''Default'' || !c.?securityContext.?allowPrivilegeEscalation.hasValue() ||
+      dyn(c.securityContext.allowPrivilegeEscalation) != false || !c.?securityContext.?capabilities.hasValue()
+      || dyn(c.securityContext.capabilities) != {"add": dyn([dyn("NET_ADMIN")]), "drop":
+      dyn([dyn("ALL")])} || !c.?securityContext.?readOnlyRootFilesystem.hasValue() ||
+      dyn(c.securityContext.readOnlyRootFilesystem) != true || !c.?securityContext.?runAsNonRoot.hasValue()
+      || dyn(c.securityContext.runAsNonRoot) != false || !c.?securityContext.?runAsUser.hasValue()
+      || dyn(c.securityContext.runAsUser) != 0 || !c.?securityContext.?seccompProfile.hasValue()
+      || dyn(c.securityContext.seccompProfile) != {"type": dyn("RuntimeDefault")} ?
+      ''the securityContext'' : '''').filter(place, place != '''').map(place, place
+      + '' of the container epochgate-intercept'')'
+    name: interceptDifferences
+  - expression: '["EPOCHGATE_SERVICE=" + string(variables.service), "EPOCHGATE_LISTEN__INBOUND="
+      + string(variables.inbound), "EPOCHGATE_LISTEN__TRANSPARENT=" + string(variables.transparent),
+      "EPOCHGATE_LISTEN__STATUS=" + string("127.0.0.1:17011"), "EPOCHGATE_POD_MODE="
+      + string(variables.mode), "EPOCHGATE_POD_PORTS=" + string(variables.ports), "EPOCHGATE_POD_EXCLUDE="
+      + string(variables.exclude), "EPOCHGATE_POD_ADDRESSES from status.podIPs", "EPOCHGATE_DRAIN__DELAY=",
+      "EPOCHGATE_DRAIN__TIMEOUT=", "POD_NAME from metadata.name", "POD_NAMESPACE from
+      metadata.namespace"]'
+    name: gateWantedVariables
+  - expression: 'variables.own.filter(c, c.name == "epochgate").map(c, c.image != "__IMAGE__"
+      ? ''the image'' : c.?command.orValue([]) != [] ? ''the command'' : c.?args.orValue([])
+      != ["sidecar","--config","/etc/epochgate/config/sidecar.yaml","--exit-delay","20"]
+      ? ''the arguments'' : c.?workingDir.orValue('''') != "" ? ''workingDir'' : c.?restartPolicy.orValue('''')
+      != "Always" ? ''restartPolicy'' : c.?terminationMessagePath.orValue(''/dev/termination-log'')
+      != ''/dev/termination-log'' ? ''terminationMessagePath'' : has(c.envFrom) || ![c.?env.orValue([]).filter(e,
+      e.name in ["EPOCHGATE_SERVICE","EPOCHGATE_LISTEN__INBOUND","EPOCHGATE_LISTEN__TRANSPARENT","EPOCHGATE_LISTEN__STATUS","EPOCHGATE_POD_MODE","EPOCHGATE_POD_PORTS","EPOCHGATE_POD_EXCLUDE","EPOCHGATE_POD_ADDRESSES","EPOCHGATE_DRAIN__DELAY","EPOCHGATE_DRAIN__TIMEOUT","POD_NAME","POD_NAMESPACE"]
+      || e.name.matches("^(EPOCHGATE_|PYTHON|_+PY|LD_|GLIBC_|GCONV_|MALLOC_|OPENSSL_|SSL|AIOHTTP_|GRPC_|UV_|PROMETHEUS_|NFT|XTABLES_|(PATH|LOCPATH|NLSPATH|ENV|BASH_ENV|HOSTALIASES|LOCALDOMAIN|RES_OPTIONS)$)")).map(e,
+      has(e.valueFrom) ? e.name + '' from '' + e.valueFrom.?fieldRef.?fieldPath.orValue('''')
+      : e.name + ''='' + (e.name in ["EPOCHGATE_DRAIN__DELAY","EPOCHGATE_DRAIN__TIMEOUT"]
+      ? '''' : e.?value.orValue(''''))) ].all(found, sets.equivalent(found, variables.gateWantedVariables))
+      ? ''the variables'' : has(c.volumeDevices) || !sets.equivalent(["epochgate-config
+      true /etc/epochgate/config","epochgate-credentials true /etc/epochgate/credentials","epochgate-state
+      false /var/lib/epochgate","epochgate-no-token true /var/run/secrets/kubernetes.io/serviceaccount"],
+      c.?volumeMounts.orValue([]).filter(m, m.name in variables.gateVolumes || !m.mountPath.matches("^(/\\.?[^/.][^/]*)+/?$")
+      || !["/var/run/secrets","/var/run/datadog","/etc/localtime","/usr/share/zoneinfo"].exists(p,
+      (m.mountPath + ''/'').startsWith(p + ''/''))).map(m, has(m.subPath) || has(m.subPathExpr)
+      ? '''' : m.name + '' '' + string(m.?readOnly.orValue(false)) + '' '' + m.mountPath))
+      ? ''the mounts'' : c.?lifecycle.?postStart.hasValue() || c.?lifecycle.?stopSignal.hasValue()
+      || c.?lifecycle.?preStop.?exec.?command.orValue([]) != ["sh","-c","kill -TERM
+      1"] ? ''the hooks'' : c.?startupProbe.?exec.hasValue() || c.?livenessProbe.?exec.hasValue()
+      || c.?readinessProbe.?exec.hasValue() ? ''the probes'' : c.?securityContext.?privileged.orValue(false)
+      || c.?securityContext.?procMount.orValue(''Default'') != ''Default'' || !c.?securityContext.?allowPrivilegeEscalation.hasValue()
+      || dyn(c.securityContext.allowPrivilegeEscalation) != false || !c.?securityContext.?capabilities.hasValue()
+      || dyn(c.securityContext.capabilities) != {"drop": dyn([dyn("ALL")])} || !c.?securityContext.?readOnlyRootFilesystem.hasValue()
+      || dyn(c.securityContext.readOnlyRootFilesystem) != true || !c.?securityContext.?runAsGroup.hasValue()
+      || dyn(c.securityContext.runAsGroup) != 17117 || !c.?securityContext.?runAsNonRoot.hasValue()
+      || dyn(c.securityContext.runAsNonRoot) != true || !c.?securityContext.?runAsUser.hasValue()
+      || dyn(c.securityContext.runAsUser) != 17117 || !c.?securityContext.?seccompProfile.hasValue()
+      || dyn(c.securityContext.seccompProfile) != {"type": dyn("RuntimeDefault")} ?
+      ''the securityContext'' : '''').filter(place, place != '''').map(place, place
+      + '' of the container epochgate'')'
+    name: gateDifferences
+  - expression: '["EPOCHGATE_POD_MODE=" + string(variables.mode), "EPOCHGATE_POD_PORTS="
+      + string(variables.ports), "EPOCHGATE_POD_EXCLUDE=" + string(variables.exclude),
+      "EPOCHGATE_POD_ADDRESSES from status.podIPs", "EPOCHGATE_AGENT_PROBES=", "EPOCHGATE_AGENT_ISTIO_PROBES="]'
+    name: agentWantedVariables
+  - expression: 'variables.own.filter(c, c.name == "epochgate-agent").map(c, c.image
+      != "__IMAGE__" ? ''the image'' : c.?command.orValue([]) != [] ? ''the command''
+      : c.?args.orValue([]) != ["agent"] ? ''the arguments'' : c.?workingDir.orValue('''')
+      != "" ? ''workingDir'' : c.?restartPolicy.orValue('''') != "Always" ? ''restartPolicy''
+      : c.?terminationMessagePath.orValue(''/dev/termination-log'') != ''/dev/termination-log''
+      ? ''terminationMessagePath'' : has(c.envFrom) || ![c.?env.orValue([]).filter(e,
+      e.name in ["EPOCHGATE_POD_MODE","EPOCHGATE_POD_PORTS","EPOCHGATE_POD_EXCLUDE","EPOCHGATE_POD_ADDRESSES","EPOCHGATE_AGENT_PROBES","EPOCHGATE_AGENT_ISTIO_PROBES"]
+      || e.name.matches("^(EPOCHGATE_|PYTHON|_+PY|LD_|GLIBC_|GCONV_|MALLOC_|OPENSSL_|SSL|AIOHTTP_|GRPC_|UV_|PROMETHEUS_|NFT|XTABLES_|(PATH|LOCPATH|NLSPATH|ENV|BASH_ENV|HOSTALIASES|LOCALDOMAIN|RES_OPTIONS)$)")).map(e,
+      has(e.valueFrom) ? e.name + '' from '' + e.valueFrom.?fieldRef.?fieldPath.orValue('''')
+      : e.name + ''='' + (e.name in ["EPOCHGATE_AGENT_PROBES","EPOCHGATE_AGENT_ISTIO_PROBES"]
+      ? '''' : e.?value.orValue(''''))) ].all(found, sets.equivalent(found, variables.agentWantedVariables))
+      ? ''the variables'' : has(c.volumeDevices) || !sets.equivalent(["epochgate-no-token
+      true /var/run/secrets/kubernetes.io/serviceaccount"], c.?volumeMounts.orValue([]).filter(m,
+      m.name in variables.gateVolumes || !m.mountPath.matches("^(/\\.?[^/.][^/]*)+/?$")
+      || !["/var/run/secrets","/var/run/datadog","/etc/localtime","/usr/share/zoneinfo"].exists(p,
+      (m.mountPath + ''/'').startsWith(p + ''/''))).map(m, has(m.subPath) || has(m.subPathExpr)
+      ? '''' : m.name + '' '' + string(m.?readOnly.orValue(false)) + '' '' + m.mountPath))
+      ? ''the mounts'' : c.?lifecycle.?postStart.hasValue() || c.?lifecycle.?stopSignal.hasValue()
+      || c.?lifecycle.?preStop.?exec.?command.orValue([]) != ["sh","-c","kill -USR1
+      1"] ? ''the hooks'' : c.?startupProbe.?exec.hasValue() || c.?livenessProbe.?exec.hasValue()
+      || c.?readinessProbe.?exec.hasValue() || !has(c.startupProbe) ? ''the probes''
+      : c.?securityContext.?privileged.orValue(false) || c.?securityContext.?procMount.orValue(''Default'')
+      != ''Default'' || !c.?securityContext.?allowPrivilegeEscalation.hasValue() ||
+      dyn(c.securityContext.allowPrivilegeEscalation) != false || !c.?securityContext.?capabilities.hasValue()
+      || dyn(c.securityContext.capabilities) != {"drop": dyn([dyn("ALL")])} || !c.?securityContext.?readOnlyRootFilesystem.hasValue()
+      || dyn(c.securityContext.readOnlyRootFilesystem) != true || !c.?securityContext.?runAsGroup.hasValue()
+      || dyn(c.securityContext.runAsGroup) != 17117 || !c.?securityContext.?runAsNonRoot.hasValue()
+      || dyn(c.securityContext.runAsNonRoot) != true || !c.?securityContext.?runAsUser.hasValue()
+      || dyn(c.securityContext.runAsUser) != 17117 || !c.?securityContext.?seccompProfile.hasValue()
+      || dyn(c.securityContext.seccompProfile) != {"type": dyn("RuntimeDefault")} ?
+      ''the securityContext'' : '''').filter(place, place != '''').map(place, place
+      + '' of the container epochgate-agent'')'
+    name: agentDifferences
+  - expression: '[ object.spec.?volumes.orValue([]).exists(v, v.name == "epochgate-config"
+      && dyn(v.?downwardAPI.?items.orValue([])) == [dyn({"fieldRef": dyn({"apiVersion":
+      dyn("v1"), "fieldPath": dyn("metadata.annotations[''epochgate.io/config'']")}),
+      "path": dyn("sidecar.yaml")}), dyn({"fieldRef": dyn({"apiVersion": dyn("v1"),
+      "fieldPath": dyn("metadata.annotations[''epochgate.io/trust'']")}), "path": dyn("trust.json")})])
+      ? '''' : ''the volume epochgate-config'', object.spec.?volumes.orValue([]).exists(v,
+      v.name == "epochgate-credentials" && v.?secret.?secretName.orValue('''') == "epochgate-credentials"
+      && !has(v.secret.items)) ? '''' : ''the volume epochgate-credentials'', object.spec.?volumes.orValue([]).exists(v,
+      v.name == "epochgate-state" && has(v.emptyDir)) ? '''' : ''the volume epochgate-state'',
+      object.spec.?volumes.orValue([]).exists(v, v.name == "epochgate-no-token" && has(v.emptyDir))
+      ? '''' : ''the volume epochgate-no-token'', object.metadata.?annotations[?"epochgate.io/config"].orValue('''')
+      == "apiVersion: epochgate.io/v1alpha1\nkind: SidecarConfig\nmetadata:\n  name:
+      epochgate\nspec:\n  audit:\n    diskBudget: 8192MiB\n    retention: 72h\n    segmentSize:
+      64MiB\n    sinks:\n    - kind: log-store\n      name: log-store\n      tokenFile:
+      /etc/epochgate/credentials/log-store\n      url: http://epochgate-log-store.epochgate-system.svc:17015/v1/records\n  drain:\n    delay:
+      5s\n    timeout: 25s\n  limits:\n    bodyFiles: 1024MiB\n  listen:\n    inbound:
+      127.0.0.1:17001\n    status: 0.0.0.0:17011\n  region: default\n  service: set-by-the-injector\n  state:\n    dir:
+      /var/lib/epochgate\n  sync:\n    peers:\n    - id: peer-1\n      passwordFile:
+      /etc/epochgate/credentials/reader\n      url: redis://epochgate-peer-1.epochgate-system.svc:6379\n      username:
+      reader\n    - id: peer-2\n      passwordFile: /etc/epochgate/credentials/reader\n      url:
+      redis://epochgate-peer-2.epochgate-system.svc:6379\n      username: reader\n    -
+      id: peer-3\n      passwordFile: /etc/epochgate/credentials/reader\n      url:
+      redis://epochgate-peer-3.epochgate-system.svc:6379\n      username: reader\n  trust:\n    file:
+      /etc/epochgate/config/trust.json" ? '''' : ''the annotation epochgate.io/config'',
+      object.metadata.?annotations[?"epochgate.io/trust"].orValue('''') == "__TRUST_1__"
+      ? '''' : ''the annotation epochgate.io/trust'', object.metadata.?labels[?"epochgate.io/service"].orValue('''')
+      == variables.service ? '''' : ''the label epochgate.io/service'', (variables.initContainers
+      + object.spec.containers).map(c, c.name).filter(name, name in ["epochgate-intercept","epochgate","epochgate-agent"])
+      == variables.ownNames ? '''' : ''the list of its containers'' ].filter(place,
+      place != '''')'
+    name: podDifferences
+  - expression: '[variables.service].filter(name, !(name in namespaceObject.metadata.?annotations[?''epochgate.io/services'']
+      .orValue(name).split('','').map(entry, entry.trim())))'
+    name: serviceNameFaults
+  - expression: variables.excludedEntries.filter(entry, !(entry in namespaceObject.metadata
+      .?annotations[?'epochgate.io/allow-exclude-ports'].orValue('').split(',').map(one,
+      one.trim())))
+    name: excludedPortFaults
+  - expression: variables.ownNames.filter(name, !variables.own.exists(c, c.name == name))
+    name: missingGateFaults
+  - expression: variables.interceptDifferences + variables.gateDifferences + variables.agentDifferences
+      + variables.podDifferences
+    name: alteredGateFaults
+  - expression: variables.others.map(c, c.name).filter(name, name in ["istio-proxy","linkerd-proxy"]
+      && !(name in variables.meshNames))
+    name: meshProxyFaults
+  - expression: '[object.spec.?securityContext.?runAsUser.orValue(0)].filter(user, user
+      in variables.reservedUsers) .map(user, string(user) + '' of the pod'') + variables.containerUserFaults'
+    name: userFaults
+  - expression: '[variables.initContainers.map(c, c.name).filter(name, !(name in variables.meshNames))].map(names,
+      names.indexOf(variables.ownNames[size(variables.ownNames) - 1]) < size(variables.ownNames)
+      ? [] : names.filter(name, !(name in variables.ownNames)))[0]'
+    name: orderFaults
+  - expression: (variables.initContainers + object.spec.containers).filter(c, (c.?env.orValue([]).exists(e,
+      has(e.valueFrom) && e.valueFrom.?secretKeyRef.?name.orValue('') == 'epochgate-credentials')
+      || c.?envFrom.orValue([]).exists(e, e.?secretRef.?name.orValue('') == 'epochgate-credentials')))
+      .map(c, 'the container ' + c.name) + object.spec.?volumes.orValue([]).filter(v,
+      !(v.name in variables.gateVolumes) && 'epochgate-credentials' in [v.?secret.?secretName.orValue(''),
+      v.?csi.?nodePublishSecretRef.?name.orValue('')] + v.?projected.?sources.orValue([]).map(s,
+      s.?secret.?name.orValue(''))).map(v, 'the volume ' + v.name)
+    name: secretFaults
+  - expression: object.spec.?volumes.orValue([]).filter(v, has(v.hostPath) && (!v.hostPath.path.matches("^(/\\.?[^/.][^/]*)+/?$")
+      || v.hostPath.path.matches("^/((var|var/lib|(var/)?run)/?$|(proc|etc/kubernetes|(var/)?run/netns)(/|$)|(var/lib|(var/)?run)/(kubelet|containerd|containers|docker|crio|cri-dockerd|podman|rancher|k3s|k0s))"))).map(v,
+      v.name)
+    name: hostPathFaults
+  - expression: (variables.initContainers + object.spec.containers).map(c, c.?ports.orValue([]).filter(p,
+      has(p.hostPort) && (p.containerPort in [17001,17011,17014,4140,4143,4190,4191,15000,15001,15004,15006,15008,15020,15021,15053,15090]
+      || variables.excludedEntries.exists(entry, p.containerPort >= int(entry.split('-')[0])
+      && p.containerPort <= int((entry + '-' + entry).split('-')[1]))) )).filter(found,
+      size(found) > 0).map(found, string(found[0].containerPort))
+    name: hostPortFaults
+  - expression: object.spec.?securityContext.?sysctls.orValue([]).map(s, s.name).filter(name,
+      name.endsWith('route_localnet'))
+    name: sysctlFaults
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: epochgate-changes
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+spec:
+  policyName: epochgate-changes
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {epochgate.io/gate: required}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: epochgate-scheduling
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+spec:
+  policyName: epochgate-scheduling
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {epochgate.io/gate: required}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: epochgate-port-forward
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+spec:
+  policyName: epochgate-port-forward
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {epochgate.io/gate: required}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: epochgate-namespaces
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+spec:
+  policyName: epochgate-namespaces
+  validationActions: [Deny]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: epochgate-pods
+  labels:
+    app.kubernetes.io/name: epochgate-admission
+    app.kubernetes.io/part-of: epochgate
+spec:
+  policyName: epochgate-pods
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels: {epochgate.io/gate: required}

@@ -55,7 +55,7 @@ spec:
           + [?c.?lifecycle.?preStop.?httpGet].filter(get, string(get.port) == '17014')
             .map(get, '0 ' + get.?path.orValue('/')
               + get.?httpHeaders.orValue([]).map(h, '\n ' + h.name + ': ' + h.value).join(''))
-        ).join('\n')).filter(text, text != '').join('\n')
+        ).join('\n')).filter(text, text != '').join('\n').replace('$', '$$')
     - name: istioProbes
       expression: >-
         (variables.initContainers + object.spec.containers).filter(c, c.name == 'istio-proxy').map(c,

@@ -96,7 +96,7 @@ def overlay(kind, *set_by_the_chart):
 
 def _usual_spelling(node, *, in_list=False):
     """Keep one spelling of each value, because Helm prints the pattern that a value has failed."""
-    if "anyOf" in node and not in_list:
+    if "anyOf" in node and "properties" not in node and not in_list:
         return _usual_spelling(node["anyOf"][0])
     for marker, name in (("[Mm][Ss]", "duration"), ("[Kk][Ii]", "size")):
         if marker in node.get("pattern", ""):
@@ -105,7 +105,7 @@ def _usual_spelling(node, *, in_list=False):
         return with_unit("ppm")
     if node.get("type") == ["integer", "string"]:
         return integer(node["minimum"], node["maximum"])
-    dropped = {"description", "default"} | (set() if in_list else {"required"})
+    dropped = {"description", "default"} | (set() if in_list else {"required", "anyOf"})
     node = {key: value for key, value in node.items() if key not in dropped}
     if "properties" in node:
         node["properties"] = {k: _usual_spelling(v) for k, v in node["properties"].items()}
