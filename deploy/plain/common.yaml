@@ -1391,7 +1391,7 @@ metadata:
     app.kubernetes.io/name: epochgate-admission
     app.kubernetes.io/part-of: epochgate
   annotations:
-    epochgate.io/checksum: "d22353029dbf1a3daaf6f42606e1e1baddb95f14905523f5052a5c197cf8adb7"
+    epochgate.io/checksum: "__CHECKSUM__"
     epochgate.io/namespace: "epochgate-system"
     epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
 spec:
@@ -1530,7 +1530,7 @@ metadata:
     app.kubernetes.io/name: epochgate-admission
     app.kubernetes.io/part-of: epochgate
   annotations:
-    epochgate.io/checksum: "7d7639b3e27e3fee8a5bd191b2338b60884648a41224d247f279eaf259dfc56d"
+    epochgate.io/checksum: "__CHECKSUM__"
     epochgate.io/namespace: "epochgate-system"
     epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
 spec:
@@ -1570,7 +1570,7 @@ metadata:
     app.kubernetes.io/name: epochgate-admission
     app.kubernetes.io/part-of: epochgate
   annotations:
-    epochgate.io/checksum: "d2b7520773ef7cfe2afe02eb7a1943072b80763b5714d00c3ecb0f8c45811f25"
+    epochgate.io/checksum: "__CHECKSUM__"
     epochgate.io/namespace: "epochgate-system"
     epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
 spec:
@@ -1606,7 +1606,7 @@ metadata:
     app.kubernetes.io/name: epochgate-admission
     app.kubernetes.io/part-of: epochgate
   annotations:
-    epochgate.io/checksum: "39add852bdbfadfcf7593d72eabb5392e16dac07459b4d53cb427df77e0aa958"
+    epochgate.io/checksum: "__CHECKSUM__"
     epochgate.io/namespace: "epochgate-system"
     epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
 spec:
@@ -1675,7 +1675,7 @@ metadata:
     app.kubernetes.io/name: epochgate-admission
     app.kubernetes.io/part-of: epochgate
   annotations:
-    epochgate.io/checksum: "2cfd8e9c480fe1f2958f3389263a648c40e882bbabc4f4fa317076b48d3e5903"
+    epochgate.io/checksum: "__CHECKSUM__"
     epochgate.io/namespace: "epochgate-system"
     epochgate.io/values: "{\"capabilities\":[\"AUDIT_WRITE\",\"CHOWN\",\"DAC_OVERRIDE\",\"FOWNER\",\"FSETID\",\"IPC_LOCK\",\"KILL\",\"MKNOD\",\"NET_BIND_SERVICE\",\"SETFCAP\",\"SETGID\",\"SETPCAP\",\"SETUID\",\"SYS_CHROOT\",\"SYS_NICE\",\"SYS_PTRACE\",\"SYS_RESOURCE\"],\"meshCommands\":[\"/usr/lib/linkerd/linkerd2-network-validator\",\"/usr/lib/linkerd/linkerd2-proxy-identity\",\"/usr/lib/linkerd/linkerd2-proxy-init\"],\"meshImages\":[\"docker.io/istio/proxyv2\",\"gcr.io/istio-release/proxyv2\",\"registry.istio.io/release/proxyv2\",\"cr.l5d.io/linkerd/proxy\",\"cr.l5d.io/linkerd/proxy-init\",\"ghcr.io/linkerd/proxy\",\"ghcr.io/linkerd/proxy-init\"],\"mountPaths\":[\"/var/run/secrets\",\"/var/run/datadog\",\"/etc/localtime\",\"/usr/share/zoneinfo\"]}"
 spec:

@@ -38,7 +38,7 @@ if [ $# -eq 3 ]; then
   injection=$folder/webhook.yaml
   certificate=$(base64 < "$3" | tr -d '\n')
 fi
-# The pods of the webhook are replaced when this number changes.
+# An annotation with this number tells Kubernetes that a policy or the webhook has changed.
 checksum=$({ echo "$trust $image $certificate"; cat "$folder/common.yaml"; } | cksum | tr ' ' -)
 
 # The trust document also occurs inside of quoted strings. The number says how many there are around it.

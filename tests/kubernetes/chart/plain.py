@@ -13,6 +13,8 @@ from tests.kubernetes.release import NAMESPACE
 from tests.paths import ROOT
 
 FOLDER = ROOT / "deploy" / "plain"
+# Annotations that must change with the trust document and the image.
+CHECKSUM = re.compile(r'(epochgate.io/(?:template-sha256|checksum): "?)[\w-]+')
 HEAD = """\
 # {what}. Do not apply this file itself: render.sh fills it in.
 # Generated from deploy/helm by `python -m tests.kubernetes.chart.plain`.
@@ -57,7 +59,7 @@ def _documents(certificate):
         trust = json.dumps(trust)[1:-1]
     text = text.replace("stand-in:image", "__IMAGE__").replace(body["domain"], "__DOMAIN__")
     text = text.replace(_encoded("stand-in"), "__CERTIFICATE__")
-    text = re.sub(r"(?<=epochgate.io/template-sha256: )\w+", "__CHECKSUM__", text)
+    text = CHECKSUM.sub(r"\1__CHECKSUM__", text)
     assert not re.search(f"stand-in|{_encoded(json.dumps(body))[:40]}", text)
     text = re.sub(r"^# Source: .*\n| +$", "", text, flags=re.MULTILINE)
     return [part.strip() + "\n" for part in re.split("^---$", text, flags=re.MULTILINE)[1:]]

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from tests.kubernetes.chart import plain
-from tests.kubernetes.chart.rendering import Objects, render
+from tests.kubernetes.chart.rendering import Objects, helm_template
 from tests.kubernetes.release import GATED, NAMESPACE
 from tests.paths import ROOT
 
@@ -27,9 +27,8 @@ def block_of_the_page(word):
     return next(block for block in blocks if word in block)
 
 
-def comparable(objects):
-    for pod in objects.pods().values():
-        pod["metadata"].get("annotations", {}).pop("epochgate.io/template-sha256", None)
+def comparable(text):
+    objects = Objects(plain.CHECKSUM.sub(r"\1any", text))
     return {
         (item["kind"], item["metadata"]["name"]): item
         for item in objects
@@ -56,7 +55,7 @@ def test_the_script_gives_the_same_objects_as_the_chart(make_trust, certificate,
     done = fill_in(trust, IMAGE, *[certificate] * webhook)
     values = plain.values(trust.read_text(), IMAGE, certificate.read_text() if webhook else None)
     assert done.stderr == ""
-    assert comparable(Objects(done.stdout)) == comparable(render(values))
+    assert comparable(done.stdout) == comparable(helm_template(values).stdout)
 
 
 def test_the_script_prints_nothing_for_wrong_arguments(trust_file, make_trust, certificate):
