@@ -45,6 +45,7 @@ class ControlPlane:
     def __init__(self, folder):
         self.folder = Path(folder)
         self.kubeconfig = self.folder / "kubeconfig"
+        self.tunnel = self.folder / "tunnel"  # a Unix socket, on which the node listens
         self._server = os.environ.get("EG_TEST_KUBE_APISERVER") or programs.require(
             "kube-apiserver"
         )
@@ -92,6 +93,7 @@ class ControlPlane:
             "--service-account-signing-key-file=accounts.key",
             "--service-account-key-file=accounts.key", "--enable-priority-and-fairness=false",
             f"--service-cluster-ip-range={SERVICE_NETWORK}", "--profiling=false",
+            f"--egress-selector-config-file={self._write_egress()}",
             *(_POLICY_FLAGS if self.minor in {34, 35} else ()),
         )  # fmt: skip
         self._wait_for("/readyz")
@@ -102,6 +104,18 @@ class ControlPlane:
             "--kube-api-burst=500",
         )  # fmt: skip
         self._wait_for("/api/v1/namespaces/default/serviceaccounts/default")
+
+    def _write_egress(self):
+        """Keep the calls to Services, such as those of webhooks, out of the machine's network."""
+        transport = {"uds": {"udsName": self.tunnel.name}}
+        connection = {"proxyProtocol": "HTTPConnect", "transport": transport}
+        config = {
+            "apiVersion": "apiserver.k8s.io/v1beta1",
+            "kind": "EgressSelectorConfiguration",
+            "egressSelections": [{"name": "cluster", "connection": connection}],
+        }
+        (file := self.folder / "egress.json").write_text(json.dumps(config))
+        return file
 
     def _write_credentials(self, port):
         self.folder.mkdir(parents=True, exist_ok=True)

@@ -1,5 +1,6 @@
 """One container of a pod: its process, its probes and its hooks, as the kubelet runs them."""
 
+import ctypes
 import http.client
 import json
 import os
@@ -8,7 +9,7 @@ import subprocess
 import sys
 import threading
 import time
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -24,6 +25,19 @@ _RESTART_SECONDS = 1
 # A probe that has not passed yet is repeated sooner than its period. The kubelet can be that fast
 # by chance, and a pod that is ready early is the harder case. Failures count once per period.
 _EAGER_SECONDS = 0.1
+_CLONE_NEWPID = 0x20000000
+
+
+@contextmanager
+def _as_pid_one():
+    """Make the next process that this thread starts the first one of a new PID namespace."""
+    libc = ctypes.CDLL(None)
+    with Path("/proc/self/ns/pid").open() as own:
+        assert libc.unshare(_CLONE_NEWPID) == 0
+        try:
+            yield
+        finally:
+            assert libc.setns(own.fileno(), _CLONE_NEWPID) == 0
 
 
 def now():
@@ -107,7 +121,6 @@ class Container:
             mounts.append((mount["mountPath"], str(source), read_only or mount.get("readOnly")))
         return {
             "root": str(self.folder / "root"),
-            "pid_file": str(self.folder / "pid"),
             "hostname": self.pod.name[:63],
             "mounts": sorted(mounts),
             "links": links,
@@ -143,36 +156,30 @@ class Container:
         with self.pod.lock:
             if self.pod.ending.is_set():
                 return False
-            (self.folder / "pid").write_text("")
             (self.folder / "plan.json").write_text(json.dumps(self._plan))
             command = [
                 programs.require("setpriv"), "--pdeathsig=KILL", programs.require("unshare"),
-                "--mount", "--uts", "--ipc", "--pid", "--kill-child", sys.executable, "-I", "-S",
+                "--mount", "--uts", "--ipc", sys.executable, "-I", "-S",
                 Path(__file__).with_name("enter.py"), self.folder / "plan.json",
             ]  # fmt: skip
             restarts = self.restarts + (self._process is not None)
-            with (self.folder / "log").open("a") as log, self.pod.network.inside():
+            with (self.folder / "log").open("a") as log, self.pod.network.inside(), _as_pid_one():
                 self._process = subprocess.Popen(
-                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, process_group=0
+                    command,
+                    stdin=subprocess.DEVNULL,
+                    stdout=log,
+                    stderr=log,
+                    start_new_session=True,
                 )
             self.ended = threading.Event()
         self.pod.note(f"{self.name} started")
         self._set(restarts=restarts, state={"running": {"startedAt": now()}})
         return True
 
-    @property
-    def pid(self):
-        """The machine's number of the container's first process, or None if it does not run."""
-        while not self.ended.is_set():
-            if text := (self.folder / "pid").read_text():
-                return int(text)
-            time.sleep(0.01)
-        return None
-
     def send(self, number):
-        if pid := self.pid:
+        if not self.ended.is_set():
             with suppress(ProcessLookupError):
-                os.kill(pid, number)
+                os.kill(self._process.pid, number)
 
     def kill(self, *, hold=False):
         """End it as a crash would. With `hold`, it stays down until `held` is set to False."""
@@ -182,9 +189,13 @@ class Container:
 
     def execute(self, *command, timeout=60):
         """Run a command in the container, as `kubectl exec` does."""
+        # Until enter.py has changed the root, the command would see the files of the machine.
+        while not os.path.lexists(f"/proc/{self._process.pid}/root/run/node/hosts"):
+            if self.ended.wait(0.01):
+                raise ProcessLookupError(f"{self.name} does not run")
         enter = [
-            programs.require("nsenter"), f"--target={self.pid}", "--mount", "--uts", "--ipc",
-            "--net", "--pid", "--root", "--wd",
+            programs.require("nsenter"), f"--target={self._process.pid}", "--mount", "--uts",
+            "--ipc", "--net", "--pid", "--root", "--wd",
         ]  # fmt: skip
         return subprocess.run(
             [programs.require("setpriv"), "--pdeathsig=KILL", *enter, *self._identity, *command],

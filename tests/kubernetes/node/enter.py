@@ -21,8 +21,6 @@ def mount(source, target, kind="", flags=0, options=""):
 
 
 def main(plan):
-    # /proc is still that of the machine, so this is the number by which the node can send signals.
-    Path(plan["pid_file"]).write_text(str(Path("/proc/self").readlink()))
     socket.sethostname(plan["hostname"])
     os.umask(0o022)
     root = Path(plan["root"])

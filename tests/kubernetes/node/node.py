@@ -26,6 +26,7 @@ from tests.kubernetes.api import until
 from tests.kubernetes.node import images, routing
 from tests.kubernetes.node.network import Network
 from tests.kubernetes.node.pod import Pod
+from tests.kubernetes.node.tunnel import Tunnel
 
 # kube-proxy writes its rules at most once a second (`minSyncPeriod`).
 ENDPOINT_DELAY_SECONDS = 1.0
@@ -70,12 +71,14 @@ class Node:
             self._watches.append(self.api.watch(kind))
             self.thread(self._follow, kind, self._watches[-1])
         self.thread(self._follow_late)
+        self._tunnel = Tunnel(self)
         return self
 
     def __exit__(self, *_):
         with self._lock:
             self._closing.set()
         self._late.put(None)
+        self._tunnel.close()
         for watch in self._watches:
             watch.end()
         for pod in self.pods():
@@ -121,7 +124,9 @@ class Node:
         return until(checked, what, seconds)
 
     def describe(self):
-        return "\n".join(pod.describe() for pod in self.pods(gone=True))
+        """Return events and logs of the pods that run, or have ended in the last half minute."""
+        recent = [pod for pod in self.pods(gone=True) if pod.last_event > time.monotonic() - 30]
+        return "\n".join(pod.describe() for pod in dict.fromkeys(self.pods() + recent))
 
     def _follow(self, kind, watch):
         for event, item in watch:
@@ -169,7 +174,7 @@ class Node:
         """Return what `kubectl port-forward` can name, for port_forward.py."""
 
         def target(pods, ports):
-            running = [pod for pod in pods if pod.mains[0].pid and not pod.ending.is_set()]
+            running = [pod for pod in pods if pod.mains[0].started and not pod.ending.is_set()]
             if not running:
                 return {"net": None}
             pod = max(running, key=lambda one: one.ready)

@@ -3,6 +3,7 @@
 import threading
 import time
 from contextlib import suppress
+from datetime import UTC, datetime
 
 from tests.kubernetes.api import ApiError
 from tests.kubernetes.node import volumes
@@ -24,7 +25,7 @@ class Pod:
         self.lock = threading.Lock()  # no container starts after `ending` is set
         self.ending, self.gone = threading.Event(), threading.Event()
         self._changed = threading.Event()
-        self.events, self.volumes = [], {}
+        self.events, self.volumes, self.last_event = [], {}, 0
         self._grace_seconds, self._initialized, self._reported = 0, False, {}
         self.address, self.network = node.network.attach(self.folder / "net")
         self.spec["nodeName"] = node.NAME
@@ -42,8 +43,9 @@ class Pod:
 
     def note(self, event):
         self.events.append(event)
+        self.last_event = time.monotonic()
         with (self.folder / "events").open("a") as file:
-            file.write(f"{time.strftime('%T', time.gmtime())}.{time.time() % 1 * 10:.0f} {event}\n")
+            file.write(f"{datetime.now(UTC):%T.%f} {event}\n")
 
     def changed(self):
         self._changed.set()
