@@ -89,6 +89,12 @@ Checks with --cluster or --manifests:
 {_describe(INVENTORY_CHECKS)}
 
 \b
+In Kubernetes:
+  epochgate check --cluster
+  epochgate check --manifests k8s/ --namespace models --assume-labelled
+  helm template chat ./chart | epochgate check --manifests - --cluster -n models
+
+\b
 Examples:
   epochgate check                          # in a folder of `up` or `init`
   epochgate check --config authority.yaml --wait 30s

@@ -215,6 +215,6 @@ def _unpack(value: object) -> Iterator[dict[str, Any]]:
         # The items of a PodList from the API server have no kind of their own.
         kind = text_at(value, "kind").removesuffix("List")
         for one in tables_at(value, "items"):
-            yield from _unpack({"kind": kind, **one})
+            yield from _unpack({"apiVersion": text_at(value, "apiVersion"), "kind": kind, **one})
     elif isinstance(value, dict):
         yield value

@@ -6,6 +6,7 @@ tests/kubernetes/admission compares these answers with those of a real API serve
 import copy
 import json
 
+import msgspec
 import pytest
 import yaml
 
@@ -126,6 +127,10 @@ EXPLICIT = example("deployment.yaml", "service.yaml")
 POLICIES = example("networkpolicy.yaml")
 TRANSPARENT = example("transparent/chat.yaml")
 ALL_ADDRESSES = put("model", args=["--host", "0.0.0.0"])
+MEASURED_WEIGHTS = (
+    *pod_cases.mount("model", "/models"),
+    pod_cases.append("epochgate", "volumeMounts", name="extra", mountPath="/models", readOnly=True),
+)
 
 
 def changed(objects, *changes):
@@ -141,6 +146,7 @@ def changed(objects, *changes):
         (EXPLICIT, ""),
         (TRANSPARENT, ""),
         (changed(EXPLICIT, ALL_ADDRESSES) + POLICIES, ""),
+        (changed(EXPLICIT, *MEASURED_WEIGHTS), ""),
         (changed(EXPLICIT, ALL_ADDRESSES), "may reach the container model directly"),
         (changed(EXPLICIT, put("model", args=[])), "may reach the container model directly"),
         (changed(EXPLICIT, ALL_ADDRESSES) + POLICIES + TRANSPARENT[-1:], "directly"),
@@ -174,9 +180,7 @@ def running(pod, name="chat-1", **status):
 def test_pods_that_are_older_than_the_label_share_a_line():
     pods = [running(model(), name) for name in ("a", "b")] + [running(model(), phase="Succeeded")]
     (line,) = problems(*pods, deployment(model()), namespace(GATED), is_live=True).splitlines()
-    assert line.startswith(
-        "failed: Pod models/a and 1 more of its kind passes ungated: it is older"
-    )
+    assert line.startswith("failed: Pod models/a, like 1 more of the same owner, passes ungated")
 
 
 def test_an_ungated_workload_is_reported_instead_of_its_pods():
@@ -199,6 +203,16 @@ def test_a_gated_namespace_without_the_chart_fails_only_in_a_cluster():
     found = problems(namespace(GATED), check="admission", is_live=True)
     assert "failed: ValidatingAdmissionPolicy epochgate-pods is missing" in found
     assert problems(namespace(), check="admission", is_live=True) == ""
+
+
+def test_an_injector_that_cannot_be_read_is_not_taken_for_missing():
+    text = yaml.safe_dump(msgspec.json.decode(msgspec.json.encode(TEMPLATE)))
+    metadata = {"name": "epochgate-pod-template"}
+    chart = {"kind": "ConfigMap", "metadata": metadata, "data": {"pod.yaml": text}}
+    objects = deployment(model()), namespace(GATED), chart
+    assert "lacks the init container" in problems(*objects, is_live=True)
+    unread = {"mutatingwebhookconfigurations"}
+    assert problems(*objects, is_live=True, unread_resources=unread) == ""
 
 
 def test_a_misspelt_label_fails_and_the_debug_label_warns():

@@ -80,6 +80,9 @@ class HostileFleet:
         (self.folder / "wrong-sidecar.yaml").write_text(good + "  " + UNKNOWN_KEY)
 
     def _write_policies(self) -> None:
+        pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": TEXT, "namespace": TEXT}}
+        pod["spec"] = {"containers": [{"name": TEXT, "image": "vllm"}]}
+        (self.folder / "pod.json").write_text(json.dumps(pod))
         (self.folder / "policy.yaml").write_text(POLICY)
         (self.folder / "wrong-policy.yaml").write_text(POLICY + "  " + UNKNOWN_KEY)
         (self.folder / "commented.yaml").write_text(f"# \u202e{FORGED}\n" + POLICY)

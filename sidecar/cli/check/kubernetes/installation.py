@@ -93,6 +93,8 @@ def find(inventory: Inventory) -> Installation:
         for part in ("", "Binding")
     )
     has_injector = has_policy or bool(named(inventory, "MutatingWebhookConfiguration", _WEBHOOK))
+    # An injector that the user may not see is probably there, and `objects` reports the gap.
+    has_injector |= any(name.startswith("mutating") for name in inventory.unread_resources)
     found = Installation(default_template(), _values(inventory), has_injector=has_injector)
     # Whoever may write a ConfigMap of this name in another namespace must not choose the template.
     config_maps = named(inventory, "ConfigMap", names.TEMPLATE_CONFIG_MAP)

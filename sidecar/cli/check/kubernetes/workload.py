@@ -105,8 +105,7 @@ def find(inventory: Inventory) -> Iterator[Workload]:
     for document in sorted(inventory.documents, key=lambda one: one.is_live and one.kind == "Pod"):
         if not document.kind or (document.is_live and _is_represented_or_ended(document)):
             continue
-        # The items of a list from the API server, such as DeploymentList, have no apiVersion.
-        pods = list(workloads.pods({"apiVersion": "v1", **document.value}))
+        pods = list(workloads.pods(document.value))
         yield from (Workload(document, without_nulls(pod)) for pod in pods)
         if pods or document.is_live:
             continue

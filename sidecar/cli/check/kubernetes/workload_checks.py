@@ -40,7 +40,7 @@ class _Verdict:
     advice: str = ""
 
 
-_GATED = _Verdict("ok", "gated")
+_GATED = _Verdict("ok", "admitted with the gate")
 _OWN_SIDECAR = _Verdict("ok", "gated by a sidecar of their own")
 _OTHER = _Verdict("ok", "not gated, and no inference server was recognised in them")
 
@@ -64,12 +64,14 @@ def workloads(inventory: Inventory) -> Iterator[Finding]:
         for verdict in check.verdicts():
             if verdict.result != "ok":
                 problems[verdict, owner or one.title].append(one)
+            elif verdict == _OTHER and one.labels.get("app.kubernetes.io/part-of") == "epochgate":
+                continue  # authorities and peers would fill the line
             elif not owner or text_at(owners[0], "kind") not in _KNOWN_OWNERS:
                 sound[verdict].add(one.document.title)
     templates = [(verdict, group[0]) for (verdict, _), group in problems.items()]
     for (verdict, _), (first, *rest) in problems.items():
         if not any(verdict == same and _is_made_from(first, other) for same, other in templates):
-            more = f" and {len(rest)} more of its kind" * (bool(rest) and first.is_running)
+            more = f", like {len(rest)} more of the same owner," * (bool(rest) and first.is_running)
             yield Finding(verdict.result, f"{first.title}{more} {verdict.text}", verdict.advice)
     for verdict in (_GATED, _OWN_SIDECAR, _OTHER):
         if verdict in sound:

@@ -38,32 +38,6 @@ def deployment(pod):
     return {"kind": "Deployment", "metadata": {"name": "chat"}, "spec": spec}
 
 
-def test_lists_what_passes_ungated_and_what_is_refused(api, cluster, release, check):
-    older, unlabelled, sound, refused = (cluster.namespace() for _ in range(4))
-    api.create(pod_cases.plain_pod(), older)
-    api.create(pod_cases.plain_pod({names.SERVICE_LABEL: "chat"}), unlabelled)
-    for name in (older, sound, refused):
-        api.patch("Namespace", name, {"metadata": {"labels": GATED}})
-    release.install()
-    content = dict.fromkeys(("reader", "log-store"), "do-not-print")
-    secret = {"kind": "Secret", "metadata": pod_cases.SECRET, "stringData": content}
-    api.create(secret, sound)
-    until(lambda: api.refusal(pod_cases.plain_pod({"a": "b"}), refused), "the label", 20)
-    api.create(pod_cases.plain_pod(), sound)
-    api.create(deployment(pod_cases.plain_pod({"a": "b"})), refused)
-    status, found = check()
-    api.delete("Deployment", "chat", refused)
-    assert status == 1
-    assert "ok: the 5 validating policies and their bindings are intact" in found
-    assert f"failed: Pod {older}/chat passes ungated: it is older than the label" in found
-    assert f"failed: Pod {unlabelled}/chat passes ungated: its namespace lacks the label" in found
-    assert f"failed: Deployment {refused}/chat would be refused: the gate needs the name" in found
-    assert f"failed: namespace {older} lacks the Secret epochgate-credentials" in found
-    problems = [line for line in found.splitlines() if not line.startswith("ok")]
-    assert [line for line in problems if f"{sound}/" in line or f"{sound} " in line] == []
-    assert "no injector" not in found
-
-
 def test_a_pod_that_is_older_than_an_upgrade_is_a_warning_and_can_be_changed(
     api, cluster, pod_template, check
 ):
@@ -106,3 +80,49 @@ def test_a_changed_or_missing_policy_fails(api, pod_template, kind, spec):
         inventory.add(Document("cluster", value, is_live=True))
     failed = [one.text for one in admission_checks.admission(inventory) if one.result == "failed"]
     assert failed == [f"{kind} {name} {'was changed' if spec else 'is missing'}"]
+
+
+def test_an_account_that_may_not_list_everything_is_told_what_was_left_out(
+    api, cluster, pod_template, check, monkeypatch, tmp_path
+):
+    role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "view"}
+    binding = {"kind": "ClusterRoleBinding", "metadata": {"name": "viewer"}, "roleRef": role}
+    api.apply(binding | {"subjects": [{"kind": "User", "name": "viewer"}]})
+    config = json.loads(cluster.kubeconfig.read_text())
+    config["users"][0]["user"]["as"] = "viewer"
+    config["clusters"][0]["cluster"]["certificate-authority"] = str(cluster.folder / "ca.pem")
+    (tmp_path / "config").write_text(json.dumps(config))
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+    status, found = check("--only", "admission")
+    api.delete("ClusterRoleBinding", "viewer")
+    assert status == 1
+    assert "failed: validatingadmissionpolicies.admissionregistration.k8s.io cannot be" in found
+    assert "warning: secrets cannot be read" in found
+    assert "is missing" not in found
+
+
+def test_lists_what_passes_ungated_and_what_is_refused(api, cluster, release, check):
+    """This test needs the injector. It comes last, so that the release is changed only once."""
+    older, unlabelled, sound, refused = (cluster.namespace() for _ in range(4))
+    api.create(pod_cases.plain_pod(), older)
+    api.create(pod_cases.plain_pod({names.SERVICE_LABEL: "chat"}), unlabelled)
+    for name in (older, sound, refused):
+        api.patch("Namespace", name, {"metadata": {"labels": GATED}})
+    release.install()
+    content = dict.fromkeys(("reader", "log-store"), "do-not-print")
+    secret = {"kind": "Secret", "metadata": pod_cases.SECRET, "stringData": content}
+    api.create(secret, sound)
+    until(lambda: api.refusal(pod_cases.plain_pod({"a": "b"}), refused), "the label", 20)
+    api.create(pod_cases.plain_pod(), sound)
+    api.create(deployment(pod_cases.plain_pod({"a": "b"})), refused)
+    status, found = check()
+    api.delete("Deployment", "chat", refused)
+    assert status == 1
+    assert "ok: the 5 validating policies and their bindings are intact" in found
+    assert f"failed: Pod {older}/chat passes ungated: it is older than the label" in found
+    assert f"failed: Pod {unlabelled}/chat passes ungated: its namespace lacks the label" in found
+    assert f"failed: Deployment {refused}/chat would be refused: the gate needs the name" in found
+    assert f"failed: namespace {older} lacks the Secret epochgate-credentials" in found
+    problems = [line for line in found.splitlines() if not line.startswith("ok")]
+    assert [line for line in problems if f"{sound}/" in line or f"{sound} " in line] == []
+    assert "no injector" not in found
