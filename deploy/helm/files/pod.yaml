@@ -46,7 +46,8 @@
 # 7. {probes} is the fixed list of the agent. For each workload container, for its startup, liveness and
 #    readiness probe and its preStop hook in this order, if that is httpGet with port 17014, the list has the
 #    line "TIMEOUT PATH", and then the line " NAME: VALUE" for each of the httpHeaders. TIMEOUT is
-#    timeoutSeconds (default 1), and 0 for a hook. The lines are joined with line feeds.
+#    timeoutSeconds (default 1), and 0 for a hook. The lines are joined with line feeds, and each $ is
+#    doubled, because the kubelet expands $(NAME) and $$ in variables.
 #    {istioProbes} is the value of ISTIO_KUBE_APP_PROBERS in the container istio-proxy, or "". If Istio has
 #    rewritten the probes first, the agent finds the original probes there.
 #    Neither list opens a way around the gate: the agent sends no body and returns only a status.
