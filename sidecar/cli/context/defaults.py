@@ -70,6 +70,8 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
     "check": (
         replace(_AUTHORITY, unless=("--peer", "--manifests", "--cluster")),
         _PEERS[1],
+        # Reading the context is enough: `kubectl.chosen_context` then finds its cluster.
+        Default("--kube-context", lambda _values: None, only_with=("--cluster",)),
         replace(
             _SIDECAR, option="--sidecar", unless=("--config", "--peer", "--manifests", "--cluster")
         ),
