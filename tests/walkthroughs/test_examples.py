@@ -21,6 +21,7 @@ PAGES = [ROOT / "README.md", ROOT / "policies/README.md", *sorted((ROOT / "docs"
 FIRST_STEPS = ("README.md", "docs/getting-started.md")
 # The `console` blocks of rollouts.md run in tests/policies/test_walkthrough.py, with their output.
 RUN_ELSEWHERE = {
+    "docs/admission.md": "it needs a cluster; tests/kubernetes/admission runs the same steps",
     "docs/cli.md": "it is made from the help texts",
     "docs/helm.md": "it needs a cluster; tests/kubernetes/chart runs the same steps",
     "docs/keys.md": "test_key_rotation.py runs it under load",
