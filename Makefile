@@ -42,7 +42,7 @@ COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hosti
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute image breakages latency lock programs venv clean
+  first-minute kubernetes plain image breakages latency lock programs venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -52,10 +52,16 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/image))
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/image tests/kubernetes))
 
 walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
+
+kubernetes: $(READY) ## install the chart in a real control plane, and run its pods (needs root, `make programs`)
+	@$(PY) -m pytest $(or $(ARGS),tests/kubernetes)
+
+plain: $(READY) ## make deploy/plain from the chart (needs `make programs`)
+	@$(PY) -m tests.kubernetes.chart.plain
 
 image: $(READY) ## build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/image)

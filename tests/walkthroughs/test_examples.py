@@ -24,6 +24,8 @@ RUN_ELSEWHERE = {
     "docs/admission.md": "it needs a cluster; tests/kubernetes/admission runs the same steps",
     "docs/cli.md": "it is made from the help texts",
     "docs/helm.md": "it needs a cluster; tests/kubernetes/chart runs the same steps",
+    "docs/injection.md": "it needs a cluster; tests/kubernetes/injection runs the same steps",
+    "docs/kubernetes.md": "it needs a cluster; tests/kubernetes/end_to_end runs it",
     "docs/keys.md": "test_key_rotation.py runs it under load",
     "docs/trial.md": "test_trial.py runs it with nginx",
 }
