@@ -111,7 +111,8 @@ class Server:
             except OSError:
                 return
             if len(self._clients) >= CONNECTIONS_MAX:
-                self._close(next(iter(max(self._by_address.values(), key=len))))
+                of_one_address = max(self._by_address.values(), key=len)
+                self._close(next(iter(of_one_address)))
             sock.settimeout(0)
             client = Client(sock, address)
             self._clients[client] = None
