@@ -38,15 +38,21 @@ if [ $# -eq 3 ]; then
   injection=$folder/webhook.yaml
   certificate=$(base64 < "$3" | tr -d '\n')
 fi
-# An annotation with this number tells Kubernetes that a policy or the webhook has changed.
+# The pods of the webhook are replaced when this number changes.
 checksum=$({ echo "$trust $image $certificate"; cat "$folder/common.yaml"; } | cksum | tr ' ' -)
 
 # The trust document also occurs inside of quoted strings. The number says how many there are around it.
 quoted() { printf '%s\n' "$trust" | sed "s/\"/$1\"/g"; }
 two='\\\\'
-cat "$folder/common.yaml" "$injection" | sed \
-  -e "s|__IMAGE__|$image|g" -e "s|__DOMAIN__|$domain|g" -e "s|__CHECKSUM__|$checksum|g" \
-  -e "s|__CERTIFICATE__|$certificate|g" \
-  -e "s|__TRUST_0__|$trust|g" \
-  -e "s|__TRUST_1__|$(quoted "$two")|g" \
-  -e "s|__TRUST_2__|$(quoted "$two$two$two")|g"
+fill() {
+  sed -e "s|__IMAGE__|$image|g" -e "s|__DOMAIN__|$domain|g" -e "s|__CHECKSUM__|$checksum|g" \
+    -e "s|__CERTIFICATE__|$certificate|g" \
+    -e "s|__TRUST_0__|$trust|g" \
+    -e "s|__TRUST_1__|$(quoted "$two")|g" \
+    -e "s|__TRUST_2__|$(quoted "$two$two$two")|g" "$@"
+}
+
+# `epochgate check` notices changes of the validating policy by the digest of its spec.
+if command -v sha256sum > /dev/null; then sha256=sha256sum; else sha256="shasum -a 256"; fi
+digest=$(sed -n 's/^spec: {"failurePolicy"/{"failurePolicy"/p' "$folder/common.yaml" | fill | tr -d '\n' | $sha256)
+fill -e "s|__SPEC_SHA256__|${digest%% *}|" "$folder/common.yaml" "$injection"

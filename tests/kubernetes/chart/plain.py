@@ -8,13 +8,15 @@ import base64
 import json
 import re
 
+import yaml
+
 from tests.kubernetes.chart.rendering import helm_template
 from tests.kubernetes.release import NAMESPACE
 from tests.paths import ROOT
 
 FOLDER = ROOT / "deploy" / "plain"
-# Annotations that must change with the trust document and the image.
-CHECKSUM = re.compile(r'(epochgate.io/(?:template-sha256|checksum): "?)[\w-]+')
+# The pods of the webhook are replaced when this annotation changes. Its value does not matter.
+CHECKSUM = re.compile(r"(epochgate.io/template-sha256: )[\w-]+")
 HEAD = """\
 # {what}. Do not apply this file itself: render.sh fills it in.
 # Generated from deploy/helm by `python -m tests.kubernetes.chart.plain`.
@@ -44,6 +46,19 @@ def _encoded(text):
     return base64.b64encode(text.encode()).decode()
 
 
+def _with_spec_as_json(document):
+    """Put the spec of a policy with stand-ins on one line, so that render.sh can hash it.
+
+    `epochgate check` compares the annotation epochgate.io/checksum with the digest of this JSON.
+    """
+    if "epochgate.io/checksum:" not in document or "stand-in" not in document:
+        return document
+    head = re.sub(r'(epochgate.io/checksum: ")\w+', r"\1__SPEC_SHA256__", document)
+    spec = yaml.safe_load(document)["spec"]
+    line = json.dumps(spec, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    return head.partition("\nspec:")[0] + f"\nspec: {line}"
+
+
 def _documents(certificate):
     role = {"keyids": ["1", "2"], "threshold": 1}
     body = {
@@ -53,7 +68,7 @@ def _documents(certificate):
     trust = json.dumps({"payload": _encoded(json.dumps(body))}, separators=(",", ":"))
     done = helm_template(values(trust, "stand-in:image", certificate))
     assert done.returncode == 0, done.stderr
-    text = done.stdout
+    text = "\n---\n".join(map(_with_spec_as_json, done.stdout.split("\n---\n")))
     for depth in range(3):
         text = text.replace(trust, f"__TRUST_{depth}__")
         trust = json.dumps(trust)[1:-1]
