@@ -7,10 +7,12 @@
 
 Rules:
 
-* The measurement runs in a thread with low priority and reads for at most half of the time, because
-  hundreds of gigabytes must not slow down the event loop or use the CPU share of the container.
+* The measurement runs in a thread and reads for at most half of the time, because hundreds of
+  gigabytes must not slow down the event loop or use the CPU share of the container.
   Reading unchanged files again takes at most a tenth of the time, so a large file may be read less
   often than every `period`.
+* The thread lowers its priority only when it first reads a large file. On a busy machine, a thread
+  with low priority gets so little time that the gate would close (EG404) for the code alone.
 * While a large file is read, files are still listed, and smaller files that changed are read in
   between.
 * ConfigMaps and Secrets, which Kubernetes replaces as a whole, are small. They are read before a
@@ -47,6 +49,7 @@ POLL_S = 2.0
 REPLACED_BYTES = 1024 * 1024  # the largest ConfigMap or Secret
 REPLACED_TRIES = 3
 LIST_SHARE = 20  # listing takes at most 1/20 of the time, unless the pause would exceed a period
+LARGE_BYTES = 16 * 1024 * 1024
 _NICE = 10
 _UNPAUSED_NS = 2 * NS_PER_MS
 _PAUSE_MAX_NS = 50 * NS_PER_MS  # a slice that takes longer waits for the disk, not for the CPU
@@ -158,9 +161,6 @@ class Measurer:
         return self._measurement()
 
     def _measure_until_stopped(self, on_measurement: Callable[[Measurement], None]) -> None:
-        if platform.system() == "Linux":  # elsewhere, the ID of a thread can name another process
-            with suppress(OSError):  # a sandbox may forbid it; the pauses must then be enough
-                os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), _NICE)
         self._on_measurement = on_measurement
         while not self._stop.is_set():
             self._resumed = self._clock().boot
@@ -256,6 +256,8 @@ class Measurer:
             pauses: Whether to pause between slices, and to list the files again meanwhile.
         """
         stamp, began = tree.stamps[name], self._clock()
+        if stamp.size >= LARGE_BYTES and not self._full_speed and tree is not self._code:
+            _lower_priority()
         is_pending, previous = name in tree.pending, self.progress
         done_bytes, total_bytes = tree.known_bytes, tree.total_bytes
 
@@ -289,6 +291,12 @@ class Measurer:
         if now - self._listed_at.boot > self._pause_s * _NS_PER_S:
             self._list_files()
             self._read_pending(in_between)
+
+
+def _lower_priority() -> None:
+    if platform.system() == "Linux":  # elsewhere, the ID of a thread can name another process
+        with suppress(OSError):  # a sandbox may forbid it; the pauses must then be enough
+            os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), _NICE)
 
 
 def _is_small_volume_file(tree: MeasuredTree, name: str) -> bool:

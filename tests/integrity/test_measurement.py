@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import os
+import sys
 import threading
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
@@ -18,7 +19,7 @@ from sidecar.integrity import file_digests, measurement
 from sidecar.integrity.file_digests import SLICE_BYTES, Stamp, Tree
 from sidecar.integrity.measurement import CODE, CONFIG, MeasurementPlan, Measurer, Progress
 
-LIMIT_S = 60.0  # the thread has a low priority, so it gets little time on a busy machine
+LIMIT_S = 60.0
 IN_EFFECT = "c" * 64
 
 
@@ -340,3 +341,19 @@ def test_the_pause_is_never_longer_than_a_period(
     measurer = Measurer(rig.plan, turn, full_speed=True)
     measurer._list_files()
     assert measurer._pause_s == pytest.approx(rest_s)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a priority for each thread")
+@pytest.mark.parametrize("is_large", [False, True])
+async def test_the_thread_keeps_its_priority_unless_it_reads_a_large_file(
+    tmp_path, monkeypatch, is_large
+):
+    """With a low priority, a busy machine would close the gate of a sidecar without a model."""
+    monkeypatch.setattr(measurement, "LARGE_BYTES", 100)
+    rig, earlier = Rig(tmp_path), set(threading.enumerate())
+    rig.weights.write_bytes(b"w" * (100 if is_large else 99))
+    async with rig.running():
+        await rig.until(lambda found: found.models["weights"] is not None)
+        (thread,) = (one for one in set(threading.enumerate()) - earlier if one.name == "measure")
+        expected = 10 if is_large else os.getpriority(os.PRIO_PROCESS, 0)
+        assert os.getpriority(os.PRIO_PROCESS, thread.native_id) == expected

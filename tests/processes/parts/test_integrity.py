@@ -23,7 +23,7 @@ from sidecar.telemetry import logs
 from sidecar.telemetry.metrics import Metrics
 from tests.config import builders as config_builders
 
-LIMIT_S = 60.0  # the thread has a low priority, so it gets little time on a busy machine
+LIMIT_S = 60.0
 TEXT = (
     config_builders.SIDECAR
     + "  integrity: {period: 1s, imageDigest: one, files: [{name: weights, path: weights}]}\n"
