@@ -1,0 +1,195 @@
+"""From a cluster to a gated model, with every pod of the chart running on the node of the tests.
+
+The chart has its default values. A request is lost unless its client gets the whole answer with
+status 200. It is ungated if it reaches a model without the headers of a gate.
+"""
+
+import json
+import sys
+from contextlib import ExitStack, closing
+
+import pytest
+import yaml
+
+from tests.kubernetes.end_to_end.fleet import LOOPBACK, MODELS, RESTRICTED
+from tests.kubernetes.end_to_end.load import Load, ask
+from tests.kubernetes.end_to_end.workload import PORT
+from tests.kubernetes.release import GATED
+
+# Longer than drain.delay, so the end of a pod has to wait for streams, too.
+STREAM_SECONDS = 7
+STORE = "/var/lib/epochgate/store"
+
+each_mode = pytest.mark.parametrize("mode", ["redirect", "port"])
+
+
+def names(pod):
+    return [container.name for container in pod.inits]
+
+
+def printed(pod, key):
+    return pod["model"].log.count(f'"{key}":')
+
+
+def requests(pod):
+    """Return how many requests of clients have reached the model of a pod."""
+    return pod["model"].log.count('"user": "')
+
+
+def ask_pod(pod):
+    return ask(pod.node.network, (pod.address, PORT), timeout=5)
+
+
+def permitted(answer):
+    return answer if answer.complete else None
+
+
+def test_the_first_request_after_the_five_commands_is_permitted(fleet):
+    assert len(fleet.commands) == 5
+    assert fleet.commands[0].startswith("docker build")
+    assert fleet.first_answer.complete, fleet.first_answer
+    arrived = fleet.chat.arrived()
+    assert (arrived[fleet.answer_before.user], arrived[fleet.first_answer.user]) == (False, True)
+    with closing(fleet.node.network.connect(*fleet.chat.address)) as connection:
+        connection.request("POST", "/sleep")
+        with connection.getresponse() as denial:
+            assert denial.status == 403
+
+
+@pytest.fixture(scope="module")
+def restarts(fleet):
+    """Restart the model of each mode under load. Return its old pods, its new pods and the load."""
+    old = {mode: model.wait() for mode, model in fleet.models.items()}
+    new, loads = {}, {}
+    with ExitStack() as stack:
+        for mode, model in fleet.models.items():
+            load = Load(fleet.node.network, model.address, stream_seconds=STREAM_SECONDS)
+            loads[mode] = stack.enter_context(load)
+            fleet.shell(f"kubectl --namespace {model.namespace} rollout restart deployment/chat")
+        for mode, model in fleet.models.items():
+            new[mode] = model.wait()
+            loads[mode].end_streams()
+        ended = [pod.gone for pods in old.values() for pod in pods]
+        fleet.node.until(lambda: all(one.is_set() for one in ended), "the end of the old pods")
+    return {mode: (old[mode], new[mode], loads[mode]) for mode in fleet.models}
+
+
+@each_mode
+def test_a_rolling_restart_under_load_loses_no_request(fleet, restarts, mode):
+    old, new, load = restarts[mode]
+    streams = sum(answer.tokens > 0 for answer in load.answers)
+    sys.stdout.write(f"{mode}: {len(load.answers)} requests, {streams} of them streams\n")
+    assert load.lost == []
+    arrived = fleet.models[mode].arrived()
+    assert [answer for answer in load.answers if not arrived[answer.user]] == []
+    assert len(load.answers) > 100
+    for pod in old + new:
+        assert ("epochgate-intercept" in names(pod)) == (mode == "redirect")
+        assert requests(pod)
+    for pod in old:
+        assert [event for event in pod.events if "SIGKILL" in event or "failed" in event] == []
+        assert {(one.exit_code, one.restarts) for one in pod.containers} == {(0, 0)}
+
+
+@each_mode
+def test_the_log_store_has_the_whole_audit_log_of_a_deleted_pod(fleet, restarts, mode):
+    pod = restarts[mode][0][-1]
+    assert fleet.api.get("Pod", pod.name, pod.namespace) is None
+    (store,) = (one.mains[0] for one in fleet.pods_of("log-store"))
+
+    def audit(*arguments):
+        done = store.execute("epochgate", "audit", *arguments, "-o", "json")
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done.stdout
+
+    (log,) = json.loads(audit("list", STORE, "--pod", pod.name))["logs"]
+    assert log["state"] == ["ended"]
+    key = (pod.volumes["epochgate-state"][0] / "audit" / "log.vkey").read_text().strip()
+    assert json.loads(audit("verify", log["folder"], "--key", key))["tail_records"] == 0
+    permits = audit("query", log["folder"], "--decision", "permit").splitlines()
+    assert len(permits) == requests(pod) > 0
+
+
+def test_without_the_prestop_wait_the_end_of_a_pod_loses_requests(fleet):
+    """The test above can fail: the node ends a model early enough, and the clients notice it."""
+    pod = fleet.chat.wait()[0]
+    del pod["model"].spec["lifecycle"]
+    with Load(fleet.node.network, fleet.chat.address, stream_seconds=1) as load:
+        fleet.api.delete("Pod", pod.name, MODELS)
+        fleet.node.until(lambda: load.lost, "a lost request", seconds=20)
+
+
+@each_mode
+def test_nothing_reaches_the_model_while_the_gate_is_down(fleet, mode):
+    """In redirect mode, this model listens on all addresses."""
+    pod = fleet.models[mode].wait()[0]
+    before = requests(pod)
+    pod["epochgate"].kill(hold=True)
+    try:
+        assert ask_pod(pod).status is None
+        pod["model"].kill()  # it starts again while no gate has its port
+        fleet.node.until(lambda: printed(pod, "listening") == 2, "the restarted model")
+        assert ask_pod(pod).status is None
+        assert requests(pod) == before
+    finally:
+        pod["epochgate"].held = False
+    answer = fleet.node.until(lambda: permitted(ask_pod(pod)), "the restarted gate")
+    assert fleet.models[mode].arrived()[answer.user]
+    assert pod["model"].restarts == 1
+
+
+def test_a_model_that_binds_all_addresses_never_gets_the_port_of_the_gate(fleet, deploy):
+    model = deploy(RESTRICTED, "greedy", ["--host=0.0.0.0", "--insist"])
+    (pod,) = fleet.node.until(model.pods, "the pod")
+    fleet.node.until(lambda: printed(pod, "error"), "the first attempt of the model")
+    pod["epochgate"].kill(hold=True)
+    attempts = printed(pod, "error")
+    fleet.node.until(lambda: printed(pod, "error") > attempts + 10, "more attempts", seconds=20)
+    assert ask_pod(pod).status is None
+    assert printed(pod, "listening") == 0
+    assert "--host 127.0.0.1" in pod["epochgate-agent"].log
+
+
+def test_a_model_loads_and_passes_its_probes_while_no_authority_runs(fleet, deploy):
+    fleet.scale("authority", 0)
+    try:
+        slow = ["--load-seconds=1"]
+        models = [
+            deploy(MODELS, "slow", slow),
+            deploy(RESTRICTED, "slow", slow + LOOPBACK),
+            deploy(fleet.cluster.namespace(GATED), "no-credentials", slow),
+        ]
+        pods = [fleet.node.until(model.pods, "the pod")[0] for model in models]
+        fleet.node.until(lambda: all(pod["model"].ready for pod in pods), "the models")
+        before = {pod: printed(pod, "path") for pod in pods}
+        fleet.node.until(lambda: all(printed(p, "path") > before[p] + 3 for p in pods), "probes")
+        fleet.node.until(lambda: fleet.chat.ask().status == 503, "the last lease to expire")
+        for pod in pods:
+            assert (pod["model"].restarts, pod["model"].ready) == (0, True)
+            assert not ask_pod(pod).complete
+        assert [model.arrived() for model in models] == [{}, {}, {}]
+    finally:
+        fleet.scale("authority", 1)
+    for pod in (*pods[:2], *fleet.chat.running(), *fleet.models["port"].running()):
+        fleet.node.until(lambda pod=pod: ask_pod(pod).complete, "the gate to open")
+
+
+def test_an_upgrade_replaces_the_authorities_and_the_injector_without_a_denial(fleet, deploy):
+    """The webhook is what a cluster without MutatingAdmissionPolicy gets by default."""
+    file = fleet.deployment / "values.yaml"
+    values = yaml.safe_load(file.read_text())
+    values["authorities"] = {"config": {"log": {"level": "debug"}}}
+    values["injection"] = {"mode": "webhook"}
+    file.write_text(yaml.safe_dump(values))
+    old = fleet.pods_of("authority")
+    fleet.chat.wait()
+    with Load(fleet.node.network, fleet.chat.address, stream_seconds=1) as load:
+        fleet.shell(f"epochgate cluster install {fleet.deployment}")
+        model = deploy(RESTRICTED, "hooked", LOOPBACK)
+        model.wait()
+    assert [pod.gone.is_set() for pod in old] == [True, True]
+    assert load.lost == []
+    assert len(load.answers) > 50
+    assert fleet.api.list("MutatingAdmissionPolicy") == []
+    assert model.ask().complete
+    assert list(model.arrived().values()) == [True]
