@@ -62,7 +62,7 @@ def config(tmp_path):
     sink = {"name": "store", "kind": "log-store", "url": "http://127.0.0.1:17015/v1/records"}
     sidecar = {
         "service": "chat", "state": STATE, "audit": {"sinks": [{**sink, "tokenFile": "token"}]},
-        "listen": {"inbound": "[::]:17001", "status": "127.0.0.1:17011"},
+        "listen": {"inbound": "0.0.0.0:17001", "status": "127.0.0.1:17011"},
         "intercept": {"ports": [8000]},
     }  # fmt: skip
     for name, kind, spec in (
@@ -158,9 +158,20 @@ def test_the_injector_starts_with_the_template_of_the_chart(start, config):
     assert injector.stop() == 0
 
 
-def test_both_targets_install_the_rules_with_net_admin_alone(builder, start, config):
+# Builds are fixtures of the module, so that they run before a test enters the pod's network.
+@pytest.fixture(scope="module")
+def target(builder, image):
     builder.build("localhost/intercept", ROOT, "--target=intercept")
-    target = builder.open("localhost/intercept")
+    return builder.open("localhost/intercept")
+
+
+@pytest.fixture(scope="module")
+def again(builder):
+    builder.build("localhost/again", ROOT, "--no-cache")
+    return builder.open("localhost/again")
+
+
+def test_both_targets_install_the_rules_with_net_admin_alone(target, start, config):
     for path in (config, *config.rglob("*")):
         os.chown(path, 0, 0)
     file = "--config=/etc/epochgate/sidecar.yaml"
@@ -218,7 +229,5 @@ def test_the_compile_step_gives_the_same_files_twice(builder, image):
 
 
 @pytest.mark.skipif("not os.environ.get('EG_TEST_REBUILD')", reason="set EG_TEST_REBUILD=1")
-def test_a_second_full_build_has_the_same_code_digest(builder, start, config):
-    builder.build("localhost/again", ROOT, "--no-cache")
-    again = builder.open("localhost/again")
+def test_a_second_full_build_has_the_same_code_digest(again, start, config):
     assert code_digest(start, config, image=again) == code_digest(start, config)
