@@ -43,8 +43,8 @@ def proxies(inventory: Inventory) -> list[Finding]:
     traefik.check(found.documents, review)
     nginx.check(found.texts, review)
     caddy.check(found.texts, found.documents, review)
-    for text in found.unparsed:
-        _check_unparsed(text, review)
+    for unparsed in found.unparsed:
+        _check_unparsed(unparsed, review)
     return review.findings()
 
 

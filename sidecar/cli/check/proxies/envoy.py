@@ -192,9 +192,17 @@ def _has_type(headers: Node) -> bool:
 
 
 def _check_other_listeners(found: _Filter, asking: Sequence[_Filter], review: Review) -> None:
-    """Report listeners that lead to the same cluster without the filter."""
+    """Report other lists of filters that lead to the same cluster without the filter."""
     if found.entry.parent is None or (listener := found.entry.parent.parent) is None:
         return
+    for upgrade in listener.get("upgrade_configs").children():
+        filters = upgrade.get("filters")
+        if filters.children() and ".ExtAuthz" not in filters.all_text():
+            review.fail(
+                filters.place,
+                "these filters replace http_filters, so Envoy forwards upgrades without asking",
+                "Remove this list of filters.",
+            )
     gated = {route.text for route in listener.get("route_config").find("cluster")}
     *_, document = found.entry.ancestors()
     for chain in document.find("http_filters"):

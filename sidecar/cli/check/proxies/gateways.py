@@ -35,8 +35,8 @@ def _check_headers(section: Node, review: Review) -> None:
 
 def _check_routes(routes: Sequence[Node], review: Review) -> None:
     """Report rules that lead to the same Service as a rule that asks the gate, but do not ask."""
-    gated: set[tuple[str, ...]] = set()
-    ungated: list[tuple[tuple[str, ...], Node]] = []
+    gated: set[tuple[str, str, str]] = set()
+    ungated: list[tuple[tuple[str, str, str], Node]] = []
     for route in routes:
         for rule in route.get("spec", "rules").children():
             for reference in rule.get("backendRefs").children():
