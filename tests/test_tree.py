@@ -60,6 +60,7 @@ TESTED_ELSEWHERE = {
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
     "sidecar/cli/cluster": "tests/kubernetes/test_cluster_commands.py, as a command",
     "sidecar/cli/check": "tests/cli/check/test_commands.py, through the list of checks",
+    "sidecar/cli/check/kubernetes": "tests/cli/check/test_workloads.py and tests/kubernetes",
     "sidecar/authority/signing/service_entries.py": "tests/cli/epoch/test_entries.py",
     "sidecar/cli/epoch": "tests/cli/epoch, as a command",
     "sidecar/cli/explain/exchange_advice.py": "tests/cli/explain/test_commands.py, as a command",
