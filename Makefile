@@ -26,7 +26,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 
 # Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
-  tests/conformance tests/log_store tests/model tests/monitoring tests/proxies \
+  tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
   tests/services/test_large_domain.py \
   tests/simulation/test_simulation.py tests/simulation/test_command.py
 
@@ -35,7 +35,7 @@ WALKTHROUGHS := tests/walkthroughs
 
 COMPILED := build/compiled
 # Of what is compiled, and of what runs on it.
-COMPILED_TESTS := tests/proxy tests/audit tests/telemetry tests/http tests/hostile/test_floods.py \
+COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/http tests/hostile/test_floods.py \
   $(foreach one,merkle proof tiles,tests/core/log/test_$(one).py) \
   tests/core/decision tests/core/lease tests/core/request tests/core/rules/test_path_patterns.py \
   tests/core/follower

@@ -43,6 +43,10 @@ SLOW = re.compile(r"epochgate (demo|conformance)\s*(#.*)?")
 CHANGES_FLEET = re.compile(r"epochgate (halt |clear|run|up|trust|intercept|epoch (iss|ren|roll))")
 # The example fleet has no incident that these commands could end. The drills run them in one.
 NOT_NEEDED = re.compile(r"no sidecar is quarantined|all epochs before \d+ have the same settings")
+# There is no cluster here, so these get only as far as their files or kubectl. `make kubernetes`
+# runs them to their end.
+NEEDS_CLUSTER = re.compile(r"epochgate (cluster |inject|check .*--(cluster|manifests))")
+WRONG_USAGE = re.compile(r"No such (option|command)|unexpected|Missing|internal error")
 IS_COMMAND = re.compile(r"(^|\s)epochgate\s")
 
 
@@ -102,6 +106,8 @@ def attempt(fleet, command):
             fleet.terminal.end(pid)
             return 0, output
     status, output = fleet.terminal.attempt(command)
+    if NEEDS_CLUSTER.search(command):
+        return status if WRONG_USAGE.search(output) else 0, output
     differs = status == 83 and "policy diff" in command
     found_nothing = (status, output) == (1, "") and "audit query" in command  # as grep
     is_not_needed = status == 65 and NOT_NEEDED.search(output)
