@@ -10,14 +10,18 @@ import sys
 import tarfile
 
 import aiohttp
+import click
 import pytest
 
 from sidecar.audit.store import listing
+from sidecar.cli.audit import stored_logs
 from sidecar.cli.main import main
 from sidecar.cli.options.journal_options import format_time
+from sidecar.cli.output.console import CliError
 from sidecar.config.problem import ConfigError
 from sidecar.config.read import read_log_store
 from sidecar.processes.log_store import run_log_store
+from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
 from tests.config import builders
 from tests.integration.harness import LIMIT_S
 from tests.log_store.parts import TOKEN, Pod, lines_of
@@ -199,3 +203,25 @@ async def test_a_log_that_grows_while_it_is_packed_can_be_verified(pod, tmp_path
     fetched = tmp_path / "fetched" / "audit"
     assert run("audit", "verify", fetched).startswith(b"verified")
     assert lines_of(fetched)[:5] == pod.lines[:5]
+
+
+def test_nothing_is_packed_from_a_folder_without_logs_or_to_a_terminal(pod, tmp_path, monkeypatch):
+    with pytest.raises(CliError, match="contains no audit log"):
+        stored_logs.pack.callback(tmp_path)
+    pod.write(1)
+    monkeypatch.setattr("sys.stdout.isatty", lambda: True)
+    with pytest.raises(click.UsageError, match="without -t"):
+        stored_logs.pack.callback(pod.folder)
+
+
+async def test_the_metrics_divide_the_budget_into_used_and_free_space(served, pod):
+    await served.restart(disk_budget_bytes=1_000_000)
+    pod.write(2)
+    await pod.ship(served)
+    sample = {
+        family.name.removeprefix("epochgate_log_store_"): family.samples[0].value
+        for family in LogStoreMetrics(served.store, served.receiver.refused).collect()
+        if family.samples
+    }
+    assert (sample["logs"], sample["used_bytes"] + sample["free_bytes"]) == (1, 1_000_000)
+    assert sample["used_bytes"] > sum(map(len, pod.lines))
