@@ -58,6 +58,8 @@ BANNED_MODULES = {"utils", "util", "helpers", "helper", "common", "manager", "ba
 TESTED_ELSEWHERE = {
     "sidecar/cli/conformance/commands.py": "tests/conformance/test_against.py, as a command",
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
+    "sidecar/cli/audit/stored_logs.py": "tests/log_store, as commands",
+    "sidecar/processes/reporting/log_store_metrics.py": "tests/log_store, through /metrics",
     "sidecar/cli/cluster": "tests/kubernetes/test_cluster_commands.py, as a command",
     "sidecar/cli/check": "tests/cli/check/test_commands.py, through the list of checks",
     "sidecar/cli/check/kubernetes": "tests/cli/check/test_workloads.py and tests/kubernetes",
