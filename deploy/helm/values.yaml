@@ -92,8 +92,11 @@ peers:
 # token). They go on serving while the log store is away.
 logStore:
   enabled: true
-  # Age at which the log store deletes records. "0" keeps all of them.
+  # Age at which the log store deletes records. "0" sets no limit.
   retention: 720h
+  # If its volume is nearly full, the log store deletes the oldest records of at least this age. With
+  # "0" it refuses new records instead, and each gate closes when its own log is full.
+  minRetention: 24h
   storage: {size: 50Gi, className: ""}
   resources:
     requests: {cpu: 100m, memory: 96Mi}

@@ -202,6 +202,7 @@ data:
     spec:
       listen:
         public: 0.0.0.0:17015
+      minRetention: 24h
       retention: 720h
       state:
         dir: /var/lib/epochgate/store
@@ -1041,7 +1042,7 @@ spec:
         app.kubernetes.io/name: epochgate-log-store
         app.kubernetes.io/part-of: epochgate
       annotations:
-        checksum/config: 27219539fdb50b83007914587f909049646976b7cf8bbcf0fccf1599a60498b3
+        checksum/config: 772895b93bc7919293618fdfeb185366f41c94a639180be6750ce07e6709c246
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

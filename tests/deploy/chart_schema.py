@@ -144,8 +144,11 @@ def _fleet():
         "logStore": complete(
             enabled=BOOLEAN,
             retention=shared("duration"),
+            minRetention=shared("duration"),
             storage=shared("storage"),
-            config=overlay("LogStoreConfig", "state", "listen", "tokenFile", "retention"),
+            config=overlay(
+                "LogStoreConfig", "state", "listen", "tokenFile", "retention", "minRetention"
+            ),
             **POD,
         ),
     }

@@ -6,6 +6,7 @@
   "listen" (dict "public" "0.0.0.0:17015")
   "tokenFile" "/etc/epochgate/log-store/token"
   "retention" $values.retention
+  "minRetention" $values.minRetention
 }}
 {{- $config := dict "apiVersion" "epochgate.io/v1alpha1" "kind" "LogStoreConfig" "metadata" (dict "name" "epochgate") "spec" (mergeOverwrite $spec (deepCopy $values.config)) | toYaml -}}
 apiVersion: v1
