@@ -10,11 +10,11 @@ MODELS, RESTRICTED = "models", "restricted-models"
 LOOPBACK = ["--host=127.0.0.1"]
 
 
-def documented_commands():
-    """Return the lines of the first example in docs/kubernetes.md that installs the chart."""
+def documented_commands(text):
+    """Return the lines of the first example in docs/kubernetes.md that contains a text."""
     page = (ROOT / "docs" / "kubernetes.md").read_text()
     examples = re.findall(r"```sh\n(.*?)\n *```", page, re.DOTALL)
-    example = next(one for one in examples if "epochgate cluster install" in one)
+    example = next(one for one in examples if text in one)
     return example.replace("\\\n", "").splitlines()
 
 
@@ -29,7 +29,7 @@ class Fleet:
         self.chat = self.deploy(self.cluster.namespace(name=MODELS), "chat", replicas=2)
         self.chat.wait()
         self.answer_before = self.chat.ask()
-        self.commands = documented_commands()
+        self.commands = documented_commands("epochgate cluster install")
         for line in self.commands[1:]:  # tests/image builds the image
             self.shell(line)
         (self.deployment,) = (file.parent for file in self.folder.glob("*/values.yaml"))

@@ -11,7 +11,7 @@ from contextlib import ExitStack, closing
 import pytest
 import yaml
 
-from tests.kubernetes.end_to_end.fleet import LOOPBACK, MODELS, RESTRICTED
+from tests.kubernetes.end_to_end.fleet import LOOPBACK, MODELS, RESTRICTED, documented_commands
 from tests.kubernetes.end_to_end.load import Load, ask
 from tests.kubernetes.end_to_end.workload import PORT
 from tests.kubernetes.release import GATED
@@ -54,6 +54,29 @@ def test_the_first_request_after_the_five_commands_is_permitted(fleet):
         connection.request("POST", "/sleep")
         with connection.getresponse() as denial:
             assert denial.status == 403
+
+
+def test_the_next_commands_of_the_page_show_halt_and_resume_the_fleet(fleet):
+    check, status, halt, clear = documented_commands("epochgate halt")
+    pods = [pod for model in fleet.models.values() for pod in model.wait()]
+
+    def run(line, **options):
+        return fleet.cluster.run("sh", "-c", line, cwd=fleet.deployment, **options).stdout
+
+    def all_answer(wanted):
+        return lambda: {ask_pod(pod).status for pod in pods} == {wanted}
+
+    # Other tests may have left ungated pods in their namespaces, so the exit status can differ.
+    checked = run(check, check=False)
+    (gated,) = (line for line in checked.splitlines() if " models/chat" in line)
+    assert "admitted with the gate" in gated
+    fleet.node.until(lambda: run(status).count(" running ") == len(pods), "the reports")
+    try:
+        run(halt)
+        fleet.node.until(all_answer(503), "the halt", seconds=20)
+    finally:
+        run(clear)
+    fleet.node.until(all_answer(200), "the end of the halt")
 
 
 @pytest.fixture(scope="module")
@@ -141,10 +164,12 @@ def test_nothing_reaches_the_model_while_the_gate_is_down(fleet, mode):
 def test_a_model_that_binds_all_addresses_never_gets_the_port_of_the_gate(fleet, deploy):
     model = deploy(RESTRICTED, "greedy", ["--host=0.0.0.0", "--insist"])
     (pod,) = fleet.node.until(model.pods, "the pod")
-    fleet.node.until(lambda: printed(pod, "error"), "the first attempt of the model")
+    fleet.node.until(lambda: pod["model"].log, "the first attempt of the model")
     pod["epochgate"].kill(hold=True)
     attempts = printed(pod, "error")
-    fleet.node.until(lambda: printed(pod, "error") > attempts + 10, "more attempts", seconds=20)
+    fleet.node.until(
+        lambda: printed(pod, "error") > attempts + 10 or printed(pod, "listening"), "more attempts"
+    )
     assert ask_pod(pod).status is None
     assert printed(pod, "listening") == 0
     assert "--host 127.0.0.1" in pod["epochgate-agent"].log
@@ -188,6 +213,9 @@ def test_an_upgrade_replaces_the_authorities_and_the_injector_without_a_denial(f
         model = deploy(RESTRICTED, "hooked", LOOPBACK)
         model.wait()
     assert [pod.gone.is_set() for pod in old] == [True, True]
+    # On a fast machine, the leases would also outlast a short time without any authority.
+    new = fleet.pods_of("authority")
+    assert min(pod.first_ready_at for pod in new) < max(pod.ending_at for pod in old)
     assert load.lost == []
     assert len(load.answers) > 50
     assert fleet.api.list("MutatingAdmissionPolicy") == []

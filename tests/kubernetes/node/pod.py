@@ -26,6 +26,7 @@ class Pod:
         self.ending, self.gone = threading.Event(), threading.Event()
         self._changed = threading.Event()
         self.events, self.volumes, self.last_event = [], {}, 0
+        self.first_ready_at = self.ending_at = None
         self._grace_seconds, self._initialized, self._reported = 0, False, {}
         self.address, self.network = node.network.attach(self.folder / "net")
         self.spec["nodeName"] = node.NAME
@@ -48,12 +49,14 @@ class Pod:
             file.write(f"{datetime.now(UTC):%T.%f} {event}\n")
 
     def changed(self):
+        if self.first_ready_at is None and self.ready:
+            self.first_ready_at = time.monotonic()
         self._changed.set()
 
     def end(self, grace_seconds):
         with self.lock:
             if not self.ending.is_set():
-                self._grace_seconds = grace_seconds
+                self._grace_seconds, self.ending_at = grace_seconds, time.monotonic()
                 self.ending.set()
         self.changed()
 
