@@ -72,8 +72,15 @@ async def test_every_process_survives_signals_that_end_other_programs(world: Wor
     for pid in before:
         for number in (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2):
             os.kill(pid, number)
-    await until(lambda: len(told(world, "none")) == 2 * len(before))
-    await until(lambda: told(world, "read credentials") == ["SIGHUP"] * len(before))
+
+    def handled():
+        # A set, because the event loop sometimes calls a handler twice for one signal.
+        facts = (fact for fact in world.sidecar.facts() if fact["event"] == logs.SIGNAL)
+        return {(fact.get("worker"), fact["signal"], fact["effect"]) for fact in facts}
+
+    await until(lambda: len(handled()) == 3 * len(before))
+    effects = {("SIGHUP", "read credentials"), ("SIGUSR1", "none"), ("SIGUSR2", "none")}
+    assert {one[1:] for one in handled()} == effects
     assert (await world.ask())[0] == 200
     assert await group(world) == before
 
