@@ -134,7 +134,7 @@ spec:
         - name: parent
           secret: {secretName: epochgate-parent, defaultMode: 0440, optional: true}
         # An emptyDir survives a crash of the sidecar, but not the end of the pod. The section "Where
-        # the state lives" in docs/kubernetes-manifests.md describes the alternative.
+        # the state lives" in docs/handwritten-manifests.md describes the alternative.
         - name: state
           # Larger than audit.diskBudget, which applies to the log of each worker.
           emptyDir: {sizeLimit: 10Gi}
