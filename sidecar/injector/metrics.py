@@ -2,10 +2,7 @@
 
 from collections.abc import Iterator
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric
-from prometheus_client.exposition import choose_encoder
-from prometheus_client.registry import Collector
 
 from sidecar.telemetry import process_metrics
 from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, Histogram
@@ -13,7 +10,7 @@ from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, 
 RESULTS = ("injected", "unchanged", "refused", "invalid", "overloaded")
 
 
-class InjectorMetrics(Collector):
+class InjectorMetrics(process_metrics.ProcessMetrics):
     """All metrics of one injector."""
 
     def __init__(self) -> None:
@@ -29,8 +26,6 @@ class InjectorMetrics(Collector):
             "Time from the head of an admission request to its response.",
             Buckets.ROUND_NS,
         )
-        self._registry = CollectorRegistry(auto_describe=False)
-        self._registry.register(self)
 
     def series(self) -> Iterator[Counter | Gauge | Histogram]:
         """Yield each metric."""
@@ -39,8 +34,3 @@ class InjectorMetrics(Collector):
     def collect(self) -> Iterator[Metric]:
         """Yield the current samples, as prometheus_client asks for them."""
         return (series.family() for series in self.series())
-
-    def render(self, accept: str) -> tuple[bytes, str]:
-        """Return the metrics as text, and the content type that the Accept header selects."""
-        encode, content_type = choose_encoder(accept)
-        return encode(self._registry), content_type

@@ -6,10 +6,7 @@ The figures are counted where the work is done and read here at each scrape.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
-from prometheus_client import CollectorRegistry
-from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
-from prometheus_client.registry import Collector
 
 from sidecar.telemetry import expiry_metrics, logs, process_metrics
 from sidecar.telemetry.logs import Log
@@ -55,7 +52,7 @@ class Figures(Protocol):
     clock_offset_ms: int | None
 
 
-class AuthorityMetrics(Collector):
+class AuthorityMetrics(process_metrics.ProcessMetrics):
     """All metrics of one authority.
 
     Args:
@@ -66,8 +63,6 @@ class AuthorityMetrics(Collector):
     def __init__(self, figures: Figures, expiries: expiry_metrics.Source = tuple) -> None:
         self._expiries = expiries
         self._figures = figures
-        self.registry = CollectorRegistry(auto_describe=False)
-        self.registry.register(self)
 
     def collect(self) -> Iterator[Metric]:
         """Yield all metrics with their present values."""
@@ -165,15 +160,6 @@ class AuthorityMetrics(Collector):
             offset.set(now.clock_offset_ms / _MS_PER_S)
         yield offset
         yield INVALID_REQUESTS
-
-    def render(self, accept: str) -> tuple[bytes, str]:
-        """Return the metrics as text, and the content type.
-
-        Args:
-            accept: The Accept header of the scraper, which selects text format or OpenMetrics.
-        """
-        encode, content_type = choose_encoder(accept)
-        return encode(self.registry), content_type
 
 
 def state(figures: Figures, instances: Sequence[Mapping[str, object]]) -> Mapping[str, object]:

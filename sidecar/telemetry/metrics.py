@@ -12,10 +12,7 @@ import platform
 from collections import Counter as Counts
 from collections.abc import Callable, Iterator, Sequence
 
-from prometheus_client import CollectorRegistry
 from prometheus_client.core import Metric
-from prometheus_client.exposition import choose_encoder
-from prometheus_client.registry import Collector
 
 from sidecar import __version__
 from sidecar.clock import Clock
@@ -58,7 +55,7 @@ LEVELS = ("debug", "info", "warning", "error")
 _MS_PER_S = 1000
 
 
-class Metrics(Collector):
+class Metrics(process_metrics.ProcessMetrics):
     """All metrics of one sidecar.
 
     Args:
@@ -81,7 +78,6 @@ class Metrics(Collector):
         self.others: Callable[[], Sequence[aggregation.Figures]] = tuple
         self.expiries: expiry_metrics.Source = tuple
         self.authorities = AuthorityWatch()
-        self.registry = CollectorRegistry(auto_describe=False)
         self._create_process_metrics()
         self._create_request_metrics()
         self._create_gate_metrics()
@@ -90,7 +86,6 @@ class Metrics(Collector):
         self._create_audit_metrics()
         self._create_sink_metrics()
         self._create_worker_metrics()
-        self.registry.register(self)
 
     def _create_process_metrics(self) -> None:
         self.build_info = Gauge(
@@ -346,11 +341,6 @@ class Metrics(Collector):
         yield from diagnosis_metrics.series(self.authorities, self.snapshot)
         yield from expiry_metrics.series(self.expiries())
         yield from (*space_series(audit), *process_metrics.series())
-
-    def render(self, accept: str) -> tuple[bytes, str]:
-        """Return the metrics in the format that an Accept header selects, and the content type."""
-        encode, content_type = choose_encoder(accept)
-        return encode(self.registry), content_type
 
     def _update_gate(self) -> None:
         now, snapshot = self._clock(), self.snapshot

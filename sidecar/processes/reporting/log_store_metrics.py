@@ -3,10 +3,7 @@
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
-from prometheus_client import CollectorRegistry
-from prometheus_client.exposition import choose_encoder
 from prometheus_client.metrics_core import Metric
-from prometheus_client.registry import Collector
 
 from sidecar.telemetry import process_metrics
 from sidecar.telemetry.series import Counter, Gauge
@@ -28,7 +25,7 @@ class Figures(Protocol):
         """How much more the budget and the volume can take."""
 
 
-class LogStoreMetrics(Collector):
+class LogStoreMetrics(process_metrics.ProcessMetrics):
     """All metrics of one log store.
 
     Args:
@@ -39,8 +36,6 @@ class LogStoreMetrics(Collector):
     def __init__(self, figures: Figures, refused: Mapping[str, int]) -> None:
         self._figures = figures
         self._refused = refused
-        self._registry = CollectorRegistry(auto_describe=False)
-        self._registry.register(self)
 
     def collect(self) -> Iterator[Metric]:
         """Yield all metrics with their present values."""
@@ -70,8 +65,3 @@ class LogStoreMetrics(Collector):
         for reason, count in self._refused.items():
             refused.add(reason, count=count)
         yield refused
-
-    def render(self, accept: str) -> tuple[bytes, str]:
-        """Return the response to /metrics and its media type."""
-        encode, content_type = choose_encoder(accept)
-        return encode(self._registry), content_type
