@@ -11,7 +11,7 @@ from pathlib import Path
 
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.store.stored_log import START_PREFIX
-from sidecar.audit.write import prune
+from sidecar.audit.write import disk_usage, prune
 from sidecar.core.instant import NS_PER_MS
 
 
@@ -62,11 +62,7 @@ def prune_at(start_file: Path) -> None:
 
 def disk_bytes(folder: Path) -> int:
     """Return the space that the files in a folder take."""
-    total = 0
-    for path in folder.iterdir():
-        with suppress(FileNotFoundError):  # a temporary file
-            total += path.lstat().st_blocks * 512
-    return total
+    return disk_usage.measure(folder).used_bytes
 
 
 def _written_ms(path: Path) -> int:
