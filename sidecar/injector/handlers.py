@@ -8,8 +8,8 @@ import re
 from collections.abc import Iterable, Iterator
 
 from sidecar.injector.template import Object
+from sidecar.pod_network import AGENT_PORT
 
-AGENT_PORT = 17014
 _PROBES = ("startup", "liveness", "readiness")
 _SLEEP_PATH = re.compile(r"/drained/[^/]+/sleep/([0-9]{1,9})")
 

@@ -8,14 +8,12 @@ import click
 from sidecar.cli import kubectl
 from sidecar.cli.cluster import first_epoch, release, rollout
 from sidecar.cli.cluster.release import LOG_STORE_SECRET, NAMESPACE, READER_SECRET, Release
+from sidecar.cli.context import defaults
 from sidecar.cli.context import folder as context_folder
-from sidecar.cli.context.folder import Context
-from sidecar.cli.context.values import Values
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options.common_options import DURATION, FOLDER
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.cli.output.next_command import CONTEXT_DOMAIN, CONTEXT_KEYS, KUBE_CONTEXT
 from sidecar.cli.scaffold.policies import POLICY_FILE, ROUTES_FILE
 
 GROUP_EXAMPLES = """\b
@@ -61,8 +59,10 @@ def install(folder: Path, timeout_ms: int) -> None:
     Exit status 69: kubectl or Helm has failed. 124: a pod did not become ready in time.
     """
     chart = Release.read(folder)
-    context = _use_context(folder)
-    values = Values(context)
+    found = context_folder.locate(folder)
+    assert found is not None, "a named context is returned even if it does not exist"
+    context = context_folder.read(found)
+    values = defaults.use(click.get_current_context(), context)
     chart.check_values()
     name = kubectl.chosen_context() or kubectl.run("config", "current-context").strip()
     console.print_text(f"Installing the domain {chart.trust.domain} in the cluster {name}.")
@@ -77,7 +77,7 @@ def install(folder: Path, timeout_ms: int) -> None:
         context_folder.save_kube_context(context.folder, name)
     pods = rollout.Rollout(NAMESPACE, timeout_ms / 1000)
     pods.replace_failed_pods()
-    pods.wait([rollout.PEER])
+    pods.wait(rollout.PEER)
     had_epoch = first_epoch.exists(values.authority_file)
     if not had_epoch and not first_epoch.sign(chart, values):
         console.print_text(
@@ -89,17 +89,6 @@ def install(folder: Path, timeout_ms: int) -> None:
         return
     pods.replace_outdated_pods()
     _print_next_steps(chart, had_epoch=had_epoch)
-
-
-def _use_context(folder: Path) -> Context:
-    found = context_folder.locate(folder)
-    assert found is not None, "a named context is returned even if it does not exist"
-    context, meta = context_folder.read(found), click.get_current_context().meta
-    values = Values(context)
-    meta[KUBE_CONTEXT] = context.settings.kube_context
-    meta[CONTEXT_DOMAIN] = lambda: values.domain
-    meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
-    return context
 
 
 def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:

@@ -18,10 +18,11 @@ from sidecar.cli.scaffold import accounts, keys
 from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Role, TrustBody
 from sidecar.core.reason import ProtocolError
+from sidecar.injector import names
 from sidecar.randomness import fresh_bytes
 
 NAME = "epochgate"
-NAMESPACE = "epochgate-system"
+NAMESPACE = names.SYSTEM_NAMESPACE
 VALUES_FILE = "values.yaml"
 READER_SECRET, WRITER_SECRET = "epochgate-redis-reader", "epochgate-redis-writer"
 LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
@@ -32,7 +33,7 @@ def gate_commands(namespace: str) -> list[str]:
     """Return the commands that add the gate to the Deployments of a namespace."""
     name = shlex.quote(namespace)
     return [
-        f"kubectl label namespace {name} epochgate.io/gate=required",
+        f"kubectl label namespace {name} {names.GATE_LABEL}={names.GATE_REQUIRED}",
         f"kubectl --namespace {name} rollout restart deployment",
     ]
 

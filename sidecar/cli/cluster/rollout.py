@@ -5,7 +5,6 @@ StatefulSet of its own. The chart therefore leaves their pods alone (`OnDelete`)
 """
 
 import time
-from collections.abc import Collection
 from dataclasses import dataclass
 
 from sidecar import clock
@@ -15,7 +14,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS
 
-PEER, AUTHORITY = "epochgate-peer", "epochgate-authority"
+PEER = "epochgate-peer"
 POLL_S = 0.5
 _NAME_LABEL = "app.kubernetes.io/name"
 
@@ -46,7 +45,7 @@ class Rollout:
 
     def replace_failed_pods(self) -> None:
         """Replace the outdated pods that do not work anyway, as after a wrong image name."""
-        for one in self._wait_for(())[0]:
+        for one in self._read():
             if one.outdated_pod and one.problem:
                 self._delete(one.outdated_pod)
 
@@ -55,13 +54,21 @@ class Rollout:
         while outdated := [one.outdated_pod for one in self.wait() if one.outdated_pod]:
             self._delete(outdated[0])
 
-    def wait(self, parts: Collection[str] | None = None) -> list[Workload]:
-        """Wait until these parts, or all, are ready; return all workloads.
+    def wait(self, part: str | None = None) -> list[Workload]:
+        """Wait until this part, or all, are ready; return all workloads.
 
         Raises:
             CliError: the time is over.
         """
-        workloads, waiting = self._wait_for(parts)
+        deadline = clock.now().boot + self.timeout_s * 1000 * NS_PER_MS
+        while True:
+            workloads = self._read()
+            waiting = [one for one in workloads if one.problem and part in (None, one.part)]
+            if not waiting or clock.now().boot >= deadline:
+                break
+            console.show_progress(f"waiting for {waiting[0].name}: {waiting[0].problem}")
+            time.sleep(POLL_S)
+        console.show_progress("")
         if waiting:
             problems = "; ".join(f"{one.name}: {one.problem}" for one in waiting)
             raise CliError(
@@ -72,28 +79,18 @@ class Rollout:
             )
         return workloads
 
-    def _wait_for(self, parts: Collection[str] | None) -> tuple[list[Workload], list[Workload]]:
-        deadline = clock.now().boot + self.timeout_s * 1000 * NS_PER_MS
-        while True:
-            workloads = read_workloads(kubectl.list_objects(
-                "statefulsets,deployments,pods", f"--namespace={self.namespace}",
-                "--selector=app.kubernetes.io/part-of=epochgate",
-            ))  # fmt: skip
-            waiting = [
-                one for one in workloads if one.problem and (parts is None or one.part in parts)
-            ]
-            if not waiting or clock.now().boot >= deadline:
-                console.show_progress("")
-                return workloads, waiting
-            console.show_progress(f"waiting for {waiting[0].name}: {waiting[0].problem}")
-            time.sleep(POLL_S)
+    def _read(self) -> list[Workload]:
+        return _read_workloads(kubectl.list_objects(
+            "statefulsets,deployments,pods", f"--namespace={self.namespace}",
+            "--selector=app.kubernetes.io/part-of=epochgate",
+        ))  # fmt: skip
 
     def _delete(self, pod: str) -> None:
         console.print_text(f"Replacing the pod {pod}, which runs with earlier values.")
         kubectl.run("delete", "pod", f"--namespace={self.namespace}", pod, timeout_s=self.timeout_s)
 
 
-def read_workloads(objects: list[Object]) -> list[Workload]:
+def _read_workloads(objects: list[Object]) -> list[Workload]:
     """Return the state of the StatefulSets and Deployments among the objects, peers first."""
     pods = [one for one in objects if one["kind"] == "Pod"]
     workloads = [_workload(one, pods) for one in objects if one["kind"] != "Pod"]

@@ -185,16 +185,21 @@ def _is_list(parameter: click.Parameter) -> bool:
     return parameter.multiple or parameter.nargs != 1
 
 
+def use(running: click.Context, context: folder.Context) -> "Values":
+    """Return the values of a context, and tell the command its cluster, domain and keys."""
+    from sidecar.cli.context.values import Values  # noqa: PLC0415, it takes long to import
+
+    values = Values(context)
+    running.meta[KUBE_CONTEXT] = context.settings.kube_context
+    running.meta[CONTEXT_DOMAIN] = lambda: values.domain
+    running.meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
+    return values
+
+
 def _read_values(root: click.Context, needed: Sequence[Default]) -> dict[str, object]:
     found = folder.locate(root.meta.get(CONTEXT_OPTION))
     if found is None:
         return {}
-    from sidecar.cli.context.values import Values  # noqa: PLC0415, it takes long to import
-
-    context = folder.read(found)
-    values = Values(context)
-    root.meta[KUBE_CONTEXT] = context.settings.kube_context
+    values = use(root, folder.read(found))
     console.print_text(f"context: {found}", err=True)
-    root.meta[CONTEXT_DOMAIN] = lambda: values.domain
-    root.meta[CONTEXT_KEYS] = lambda role: len(values.keys(role))
     return {default.option: value for default in needed if (value := default.value(values))}
