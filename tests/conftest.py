@@ -1,11 +1,13 @@
 """Fixtures that several folders of tests share."""
 
+import gc
 import os
 import signal
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 from tests.valkey import ValkeyServer
 
@@ -15,6 +17,22 @@ ValkeyMaker = Callable[..., ValkeyServer]
 # processes like Ctrl-C does.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+# Property tests draw the same examples in each run, and do not fail because the machine is slow.
+# `--hypothesis-profile default` draws new examples.
+settings.register_profile(
+    "seeded", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+)
+settings.load_profile("seeded")
+
+
+def pytest_collection_finish() -> None:
+    """Hide the collected tests from the garbage collector.
+
+    A full collection would otherwise visit half a million objects. During that time, an authority
+    inside this process sends no beats.
+    """
+    gc.freeze()
 
 
 def pytest_xdist_auto_num_workers() -> int | None:

@@ -221,10 +221,11 @@ async def test_a_flood_over_the_limit_causes_a_limited_number_of_connections_and
             writer.write(OK)
 
         world.service.answer = answer
-        busy = [await world.connect() for _ in range(10)]
-        for client in busy:
-            client.send(GET)
-        await world.until(lambda: len(world.service.received) == 10)
+        busy: list[Client] = []
+        for _ in range(10):  # one by one, because any other visitor of the port evicts an idle one
+            busy.append(await world.connect())
+            busy[-1].send(GET)
+            await world.until(lambda: len(world.service.received) == len(busy))
         most = 0
         for _ in range(500):
             await world.connect()

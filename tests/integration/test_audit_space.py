@@ -66,7 +66,8 @@ async def test_without_a_sink_the_gate_closes_until_the_log_is_archived(world, t
     assert await readiness(world, "/readyz") == (200, None)
     await until(lambda: metric(world, "epochgate_audit_counted_denials_total"), counted)
     assert await metric(world, "epochgate_audit_full_logs") == 1
-    assert await metric(world, "epochgate_audit_budget_used_ratio") >= 1
+    # The size dips after a checkpoint or a segment. The gate stays closed above three quarters.
+    assert await metric(world, "epochgate_audit_budget_used_ratio") > 0.75
     await command(world, "audit", "prune", "--config", "sidecar.yaml", "--archive", "archive")
     await until(lambda: readiness(world), (200, None))
     assert (await world.ask())[0] == 200

@@ -69,7 +69,8 @@ async def test_a_rotated_password_of_all_peers_denies_nothing(
     configure(world.sidecar, workers, username=user, passwordFile=password)
     await world.open()
     change_user(peers, ">other")
-    volume.replace({"password": b"other\n"})
+    # The authority runs in this loop, and must not wait for a busy disk.
+    await asyncio.to_thread(volume.replace, {"password": b"other\n"})
     change_user(peers, "<first")
     for peer in peers:
         peer.do("CLIENT", "KILL", "USER", user)
