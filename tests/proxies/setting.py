@@ -43,7 +43,7 @@ FAIL_OPEN = {
         "500ms": "20s",
     },
     "caddy": {
-        "\troute {": "\thandle_errors 5xx {\nreverse_proxy 127.0.0.1:8000\n}\nroute {",
+        "\troute {": "\thandle_errors {\nreverse_proxy 127.0.0.1:8000\n}\nroute {",
         "500ms": "20s",
     },
     "traefik": {

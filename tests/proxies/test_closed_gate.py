@@ -39,6 +39,7 @@ def running(setting, shipped, failing_open):
 @pytest.fixture(scope="module")
 def failing_open_with_body(setting):
     edits = {kind: FAIL_OPEN[kind] | WITH_BODY[kind] for kind in WITH_BODY}
+    edits["traefik"] |= {"[500-599]": "[502-504]"}  # all statuses of a gate that is down or slow
     return setting.wait_for_routes(setting.start_proxies(edits))
 
 
@@ -65,10 +66,16 @@ def test_no_odd_request_makes_a_proxy_fail_open(request, setting, proxies, kind)
         status = clients.send(proxy.port, raw).status
         if arrivals:
             passed[name] = (status, arrivals[0].target[:50])
-    if (proxies, kind) == ("failing_open_with_body", "traefik"):
-        # Traefik fails by itself before it asks, and `errors` fetches its page from the service.
-        assert passed.pop("a broken chunk") == (500, "/")
     assert passed == {}
+
+
+def test_traefik_fetches_a_page_for_its_own_errors_without_asking(setting, arrivals):
+    """Only a handler that also takes status 500 does this. The client's request does not pass."""
+    edits = {"traefik": FAIL_OPEN["traefik"] | WITH_BODY["traefik"]}
+    proxy = setting.wait_for_routes(setting.start_proxies(edits))["traefik"]
+    arrivals.clear()
+    assert clients.send(proxy.port, odd_requests(CHAT)["a broken chunk"]).status == 500
+    assert [(one.method, one.target, one.body) for one in arrivals] == [("GET", "/", b"")]
 
 
 @pytest.mark.parametrize("kind", ENVOYS)
