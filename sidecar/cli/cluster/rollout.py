@@ -5,6 +5,7 @@ StatefulSet of its own. The chart therefore leaves their pods alone (`OnDelete`)
 """
 
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from sidecar import clock
@@ -28,12 +29,14 @@ class Workload:
         part: What it runs, such as `epochgate-peer`.
         problem: Why it is not ready; empty if it is.
         outdated_pod: Its pod, if that runs with earlier values and is not replaced by itself.
+        is_observed: Whether Kubernetes has read its last change. Until then, no pod is outdated.
     """
 
     name: str
     part: str
     problem: str
     outdated_pod: str | None
+    is_observed: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,7 +48,7 @@ class Rollout:
 
     def replace_failed_pods(self) -> None:
         """Replace the outdated pods that do not work anyway, as after a wrong image name."""
-        for one in self._read():
+        for one in self._wait_for(lambda one: not one.is_observed):
             if one.outdated_pod and one.problem:
                 self._delete(one.outdated_pod)
 
@@ -60,10 +63,13 @@ class Rollout:
         Raises:
             CliError: the time is over.
         """
+        return self._wait_for(lambda one: bool(one.problem) and part in (None, one.part))
+
+    def _wait_for(self, is_pending: Callable[[Workload], bool]) -> list[Workload]:
         deadline = clock.now().boot + self.timeout_s * 1000 * NS_PER_MS
         while True:
             workloads = self._read()
-            waiting = [one for one in workloads if one.problem and part in (None, one.part)]
+            waiting = [one for one in workloads if is_pending(one)]
             if not waiting or clock.now().boot >= deadline:
                 break
             console.show_progress(f"waiting for {waiting[0].name}: {waiting[0].problem}")
@@ -103,7 +109,8 @@ def _workload(workload: Object, all_pods: list[Object]) -> Workload:
     pods = [pod for pod in all_pods if selector <= pod["metadata"].get("labels", {}).items()]
     problems = [problem for pod in pods if (problem := _pod_problem(pod))]
     outdated = None
-    if status.get("observedGeneration", 0) < metadata["generation"]:
+    is_observed = status.get("observedGeneration", 0) >= metadata["generation"]
+    if not is_observed:
         problems.append("Kubernetes has not read the change yet")
     elif spec.get("updateStrategy", {}).get("type") == "OnDelete":
         for pod in pods:
@@ -114,7 +121,7 @@ def _workload(workload: Object, all_pods: list[Object]) -> Workload:
     if len(pods) < spec["replicas"]:
         problems.append("its pod does not exist yet")
     part = metadata["labels"].get(_NAME_LABEL, "")
-    return Workload(metadata["name"], part, problems[0] if problems else "", outdated)
+    return Workload(metadata["name"], part, problems[0] if problems else "", outdated, is_observed)
 
 
 def _pod_problem(pod: Object) -> str:
