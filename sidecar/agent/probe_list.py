@@ -4,13 +4,11 @@ The injector writes the list (rule 7 in `deploy/helm/files/pod.yaml`). Nothing t
 to the agent becomes a part of a probe.
 """
 
-import json
 import re
 from collections.abc import Mapping
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 PROBES = "EPOCHGATE_AGENT_PROBES"
-ISTIO_PROBES = "EPOCHGATE_AGENT_ISTIO_PROBES"
 
 _PORT_MAX = 65_535
 _NAME = re.compile(r"/probe/[^/]+/[^/]+|/drained/[^/]+")
@@ -49,7 +47,7 @@ def read(environment: Mapping[str, str]) -> dict[str, Probe]:
     """Return the probes and the containers' own hooks by their names.
 
     Raises:
-        ValueError: A variable is invalid. The message names it.
+        ValueError: The variable is invalid. The message names it.
     """
     probes: dict[str, Probe] = {}
     name = ""
@@ -67,26 +65,4 @@ def read(environment: Mapping[str, str]) -> dict[str, Probe]:
         if found["protocol"]:
             port, timeout_s = int(found["port"]), int(found["timeout"])
             probes[name] = Probe(found["protocol"], port, found["path"], timeout_s)
-    try:
-        originals = json.loads(environment.get(ISTIO_PROBES) or "{}")
-        return {name: _before_istio(probe, originals) for name, probe in probes.items()}
-    except (ValueError, TypeError, KeyError, AttributeError):
-        raise ValueError(f"{ISTIO_PROBES}: must be Istio's ISTIO_KUBE_APP_PROBERS") from None
-
-
-def _before_istio(probe: Probe, originals: Mapping[str, Any]) -> Probe:
-    """Return the probe that Istio has replaced by this one. Istio would send it to the gate."""
-    original = originals.get(probe.path)
-    if original is None:
-        return probe
-    if tcp := original.get("tcpSocket"):
-        return Probe("tcp", int(tcp["port"]), "/", probe.timeout_s)
-    if grpc := original.get("grpc"):
-        return Probe("grpc", int(grpc["port"]), "/" + (grpc.get("service") or ""), probe.timeout_s)
-    http = original["httpGet"]
-    # Istio leaves the headers in the probe.
-    return probe._replace(
-        protocol="https" if http.get("scheme") == "HTTPS" else "http",
-        port=int(http["port"]),
-        path="/" + http.get("path", "").removeprefix("/"),
-    )
+    return probes

@@ -8,7 +8,7 @@ import copy
 import re
 from collections.abc import Mapping
 
-from sidecar.injector import handlers, names
+from sidecar.injector import handlers, istio_probes, names
 from sidecar.injector.pod_shape import check_shape
 from sidecar.injector.template import Mode, Object, Template, fill
 
@@ -47,6 +47,7 @@ def inject(pod: Object, mode: Mode, template: Template) -> Object:
         raise PodRefusedError(reason)
     pod = copy.deepcopy(pod)
     spec = pod["spec"]
+    istio_probes.restore(_containers(spec))
     for container in _workloads(spec, template):
         handlers.move_probes(container)
         if any(container is main for main in spec["containers"]):
@@ -66,12 +67,6 @@ def placeholders(pod: Object, mode: Mode, template: Template) -> dict[str, str]:
     workloads = _workloads(spec, template)
     delay_s, grace_s = _drain_times(spec, template)
     tcp_ports = [port["containerPort"] for port in _ports(workloads) if _is_tcp(port)]
-    istio_probes = [
-        variable.get("value") or ""
-        for container in _containers(spec)
-        for variable in container.get("env") or ()
-        if (container["name"], variable["name"]) == ("istio-proxy", "ISTIO_KUBE_APP_PROBERS")
-    ]
     labels = _metadata(pod, "labels")
     return {
         "service": next((labels[key] or "" for key in _SERVICE_LABELS if key in labels), ""),
@@ -81,7 +76,6 @@ def placeholders(pod: Object, mode: Mode, template: Template) -> dict[str, str]:
         "exclude": _metadata(pod, "annotations").get(names.EXCLUDE_ANNOTATION) or "",
         "ports": ",".join(map(str, tcp_ports)) if mode == "port" else "",
         "probes": handlers.agent_list(workloads),
-        "istioProbes": "".join(istio_probes),
         "drainDelay": f"{delay_s}s",
         "drainTimeout": f"{min(_TIMEOUT_MAX_S, grace_s - delay_s - template.exit_seconds)}s",
     }

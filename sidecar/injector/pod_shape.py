@@ -53,6 +53,7 @@ class _Handler(_Fields):
 
 
 class _Lifecycle(_Fields):
+    post_start: _Handler | None = None
     pre_stop: _Handler | None = None
 
 

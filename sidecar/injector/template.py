@@ -13,8 +13,8 @@ MODES: tuple[Mode, ...] = ("redirect", "port")
 Object = dict[str, Any]
 
 PLACEHOLDERS = (
-    "service", "mode", "inbound", "transparent", "exclude", "ports", "probes", "istioProbes",
-    "drainDelay", "drainTimeout",
+    "service", "mode", "inbound", "transparent", "exclude", "ports", "probes", "drainDelay",
+    "drainTimeout",
 )  # fmt: skip
 _PLACEHOLDER = re.compile(r"\{([a-zA-Z]+)\}")
 

@@ -188,3 +188,24 @@ def patched(value, operations):
         else:
             parent[key] = operation["value"]
     return root[""]
+
+
+# Each kind of probe and hook that Istio rewrites. The name of a container is part of Istio's paths.
+FOR_ISTIO = pod(
+    model(
+        startupProbe={"tcpSocket": {"port": 8000}},
+        livenessProbe={"grpc": {"port": 9000, "service": "chat.{v1}"}},
+        readinessProbe={"httpGet": {
+            "path": "/ok?a=<1>&b=ü", "port": 8443, "scheme": "HTTPS",
+            "httpHeaders": [{"name": "port", "value": '"port":1'}],
+        }},
+        lifecycle={"postStart": {"httpGet": {"path": "/warm", "port": 8000}},
+                   "preStop": {"httpGet": {"path": "/quit", "port": 8000}}},
+    ),
+    container("grpc", readinessProbe={"httpGet": {"port": 8001}},
+              livenessProbe={"grpc": {"port": 9001}}),
+)  # fmt: skip
+UNREADABLE_FOR_ISTIO = pod(model(
+    livenessProbe={"httpGet": {"path": "/live", "port": 8000}},
+    readinessProbe={"httpGet": {"path": '/a"b', "port": 8000}},
+))  # fmt: skip

@@ -6,7 +6,7 @@
 guardedVariables: "^(EPOCHGATE_|PYTHON|_+PY|LD_|GLIBC_|GCONV_|MALLOC_|OPENSSL_|SSL|AIOHTTP_|GRPC_|\
   UV_|PROMETHEUS_|NFT|XTABLES_|(PATH|LOCPATH|NLSPATH|ENV|BASH_ENV|HOSTALIASES|LOCALDOMAIN|RES_OPTIONS)$)"
 # Placeholders of pod.yaml that may have any value, because they cannot open a way around the gate.
-freePlaceholders: ["{probes}", "{istioProbes}", "{drainDelay}", "{drainTimeout}"]
+freePlaceholders: ["{probes}", "{drainDelay}", "{drainTimeout}"]
 # The gate reads its configuration from these annotations of the pod.
 guardedAnnotations: [epochgate.io/config, epochgate.io/trust]
 

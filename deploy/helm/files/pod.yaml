@@ -26,7 +26,10 @@
 #    {ports} is "" in redirect mode. In port mode, it is the containerPort of each TCP port of the workload
 #    containers, in their order, joined with commas. A port may occur twice.
 #
-# 5. Each startupProbe, livenessProbe and readinessProbe of a workload container is sent to the agent. Its
+# 5. If Istio has rewritten probes and hooks, they are restored from the variable ISTIO_KUBE_APP_PROBERS of
+#    the container istio-proxy, and this variable is removed. A path with a quotation mark, a backslash or a
+#    control character is not restored, and then the variable stays.
+#    Each startupProbe, livenessProbe and readinessProbe of a workload container is sent to the agent. Its
 #    handler becomes httpGet with port 17014, scheme HTTP, the httpHeaders that it had, and this path:
 #      httpGet     /probe/CONTAINER/KIND/http/PORT/PATH    (https for the scheme HTTPS)
 #      tcpSocket   /probe/CONTAINER/KIND/tcp/PORT/
@@ -48,9 +51,7 @@
 #    line "TIMEOUT PATH", and then the line " NAME: VALUE" for each of the httpHeaders. TIMEOUT is
 #    timeoutSeconds (default 1), and 0 for a hook. The lines are joined with line feeds, and each $ is
 #    doubled, because the kubelet expands $(NAME) and $$ in variables.
-#    {istioProbes} is the value of ISTIO_KUBE_APP_PROBERS in the container istio-proxy, or "". If Istio has
-#    rewritten the probes first, the agent finds the original probes there.
-#    Neither list opens a way around the gate: the agent sends no body and returns only a status.
+#    The list opens no way around the gate: the agent sends no body and returns only a status.
 #
 # 8. delay is the largest of {delaySeconds} and all SECONDS of rule 6, but at most 600.
 #    terminationGracePeriodSeconds (default 30) is raised to delay + {timeoutSeconds} + `exitSeconds`.
@@ -234,7 +235,6 @@ agent:
     - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
     - {name: EPOCHGATE_POD_ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
     - {name: EPOCHGATE_AGENT_PROBES, value: "{probes}"}
-    - {name: EPOCHGATE_AGENT_ISTIO_PROBES, value: "{istioProbes}"}
   # The service starts only after the agent has reserved its ports.
   startupProbe:
     httpGet: {path: /started, port: 17014}

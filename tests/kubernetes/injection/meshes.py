@@ -16,6 +16,7 @@ from tests.tls import Authority
 LABEL = "test.example/mesh"
 _NET_ADMIN = {"runAsUser": 0, "capabilities": {"drop": ["ALL"], "add": ["NET_ADMIN", "NET_RAW"]}}
 _PROBES = {"startupProbe": "startupz", "livenessProbe": "livez", "readinessProbe": "readyz"}
+_FIELD_ORDER = ("path", "port", "host", "scheme", "service", "httpHeaders")
 
 
 def _all_containers(pod):
@@ -35,19 +36,38 @@ def variables(pod):
             container.setdefault("env", []).append({"name": "AWS_REGION", "value": "eu-1"})
 
 
+def _rewrite(container, handler, path):
+    """Send a probe or hook to Istio's proxy, and return the entry of Istio's list for it."""
+    for field in handler.keys() & {"httpGet", "tcpSocket", "grpc"}:
+        action = handler.pop(field)
+        ports = {one.get("name"): one["containerPort"] for one in container.get("ports", ())}
+        numbered = action | {"port": ports.get(action["port"], action["port"])}
+        handler["httpGet"] = {"path": path, "port": 15020, "scheme": "HTTP"}
+        if field == "httpGet":
+            handler["httpGet"] = action | handler["httpGet"]
+        return {path: {field: {key: numbered[key] for key in _FIELD_ORDER if key in numbered}}}
+    return {}
+
+
+def _as_go_writes(value):
+    text = json.dumps(value, separators=(",", ":"), ensure_ascii=False)
+    return text.translate({ord(char): f"\\u{ord(char):04x}" for char in "&<>"})
+
+
 def istio(pod):
     originals = {}
     annotations = pod["metadata"].get("annotations", {})
     rewrites = annotations.get("sidecar.istio.io/rewriteAppHTTPProbers") != "false"
     for container in _all_containers(pod) if rewrites else ():
         for field, word in _PROBES.items():
-            if "httpGet" in container.get(field, {}):
-                path = f"/app-health/{container['name']}/{word}"
-                originals[path] = {"httpGet": container[field]["httpGet"]}
-                container[field]["httpGet"] = {"path": path, "port": 15020, "scheme": "HTTP"}
+            path = f"/app-health/{container['name']}/{word}"
+            originals |= _rewrite(container, container.get(field, {}), path)
+        for field, hook in container.get("lifecycle", {}).items():
+            path = f"/app-lifecycle/{container['name']}/{field.lower()}z"
+            originals |= _rewrite(container, hook, path)
     variables(pod)
     image = "docker.io/istio/proxyv2:1.28.0"
-    probers = [{"name": "ISTIO_KUBE_APP_PROBERS", "value": json.dumps(originals)}]
+    probers = [{"name": "ISTIO_KUBE_APP_PROBERS", "value": _as_go_writes(originals)}]
     _put_in_front(
         pod,
         {"name": "istio-init", "image": image, "args": ["istio-iptables"],

@@ -14,12 +14,13 @@ from sidecar.cli.inject import commands
 from sidecar.injector import manifest_yaml, template
 from sidecar.injector.injection import inject
 from tests.injector.samples import (
+    FOR_ISTIO,
     OURS,
     PODS,
     REFUSED,
     TEMPLATE,
+    UNREADABLE_FOR_ISTIO,
     init_names,
-    model,
     named,
     pod,
     template_text,
@@ -222,23 +223,18 @@ def test_a_second_injector_gives_one_result_in_either_order(admit, mesh, name):
     assert others == [first] * 3
 
 
-def test_if_istio_rewrites_the_probes_first_the_agent_gets_the_originals(admit):
-    """Apart from where the original probe is written down, the order makes no difference."""
-    sample = pod(model(readinessProbe={"httpGet": {"path": "/health", "port": 8000}}))
-    pods = [{"spec": spec} for spec in in_each_order(admit, sample, "istio")]
-    paths = [named(made, "model")["readinessProbe"]["httpGet"].pop("path") for made in pods]
-    assert paths == [
-        *["/probe/model/readiness/http/15020/app-health/model/readyz"] * 2,
-        *["/probe/model/readiness/http/8000/health"] * 2,
-    ]
-    for made in pods[:2]:
-        originals = json.loads(variable(made, "epochgate-agent", "ISTIO_PROBES"))
-        assert originals["/app-health/model/readyz"]["httpGet"]["path"] == "/health"
-    for made in pods:
-        named(made, "istio-proxy").pop("env", None)
-        agent = named(made, "epochgate-agent")
-        agent["env"] = [one for one in agent["env"] if not one["name"].endswith("PROBES")]
-    assert pods[1:] == [pods[0]] * 3
+def test_probes_and_hooks_that_istio_has_rewritten_first_give_the_same_pod(admit):
+    for sample in (PODS["http probes"], PODS["init containers and volumes"], FOR_ISTIO):
+        first, *others = in_each_order(admit, sample, "istio")
+        assert "/app-" not in json.dumps(first)
+        assert others == [first] * 3
+
+
+def test_a_probe_that_cannot_be_restored_stays_with_istio(admit):
+    rewritten = meshes.meshed("istio", UNREADABLE_FOR_ISTIO)
+    made = admit(rewritten, "policy")
+    assert variable(made, "istio-proxy", "ISTIO_KUBE_APP_PROBERS")
+    assert admit(rewritten, "webhook") == made
 
 
 def test_an_injector_that_adds_a_variable_after_our_last_call_does_not_stop_the_pod(admit):

@@ -24,7 +24,7 @@ def set_variables(monkeypatch, mode, addresses=(GATE_V4, GATE_V6), **values):
     """Set the variables of the gate and the agent for all processes that the test starts."""
     values = {
         "mode": mode, "service": "chat", "ports": str(PORT) if mode == "port" else "",
-        "exclude": "", "probes": f"30 {PROBE}", "istioProbes": "", "drainDelay": "0s",
+        "exclude": "", "probes": f"30 {PROBE}", "drainDelay": "0s",
         "drainTimeout": "30s", **TEMPLATE["modes"][mode], **values,
     }  # fmt: skip
     for variable in (*TEMPLATE["gate"]["env"], *TEMPLATE["agent"]["env"]):

@@ -127,11 +127,6 @@ These expressions use only functions that Kubernetes 1.30 has.
         .map(get, '0 ' + get.?path.orValue('/')
           + get.?httpHeaders.orValue([]).map(h, '\n ' + h.name + ': ' + h.value).join(''))
     ).join('\n')).filter(text, text != '').join('\n').replace('$', '$$')
-- name: istioProbes
-  expression: >-
-    (variables.initContainers + object.spec.containers).filter(c, c.name == 'istio-proxy').map(c,
-      c.?env.orValue([]).filter(e, e.name == 'ISTIO_KUBE_APP_PROBERS').map(e, e.?value.orValue('')).join('')
-    ).join('')
 - name: delay
   expression: >-
     [600, ([{{ toJson $pod.delaySeconds }}] + variables.workloads

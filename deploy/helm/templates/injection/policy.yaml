@@ -22,6 +22,7 @@ spec:
   # The API server calculates the variables anew for each mutation.
   variables:
     {{- include "epochgate.podVariables" . | nindent 4 }}
+    {{- include "epochgate.istioVariables" . | nindent 4 }}
     - name: mainIndexes
       expression: >-
         object.spec.containers.transformList(i, c, !(c.name in {{ $notWorkloads }}), i)
@@ -75,9 +76,15 @@ spec:
     - name: earlier
       expression: >-
         variables.initContainers.filter(c, c.name in {{ toJson $ours }} && c.?image.orValue('') == {{ toJson $pod.gate.image }})
-  # Both mutations leave a pod alone that cannot be gated. The validating policy then refuses it.
+  # All mutations leave a pod alone that cannot be gated. The validating policy then refuses it.
   # They use JSON patches, because an ApplyConfiguration can set neither args nor capabilities.
   mutations:
+    # Probes and hooks that Istio has rewritten are restored.
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: |
+          variables.refusal != '' || size(variables.istioLists) == 0 ? [] :
+          {{- include "epochgate.istioPatches" . | nindent 10 }}
     # Probes and preStop hooks go to the agent.
     - patchType: JSONPatch
       jsonPatch:
