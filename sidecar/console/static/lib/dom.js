@@ -1,0 +1,71 @@
+// Creates and updates elements. All text reaches the page through this file, and never as markup.
+
+const SVG_TAGS = new Set(["svg", "g", "path", "rect", "circle", "line", "polyline", "text", "title"]);
+// Control characters could hide text or reverse it. Tabs, line feeds and joiners stay.
+const CONTROLS = /[^\P{Cc}\t\n]|[^\P{Cf}\u200c\u200d]|[\p{Cs}\u2028\u2029]/gu;
+
+/** Returns text in which each control character is written as an escape. */
+export function visible(text) {
+  return String(text).replace(CONTROLS, (c) => `\\u${c.codePointAt(0).toString(16).padStart(4, "0")}`);
+}
+
+/**
+ * Returns a new element. Children are nodes, texts, numbers or lists of them; null and false are
+ * left out. Attributes named `on...` are handlers, and `style` is an object of CSS properties.
+ */
+export function h(tag, attributes, ...children) {
+  const element = SVG_TAGS.has(tag)
+    ? document.createElementNS("http://www.w3.org/2000/svg", tag)
+    : document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes ?? {})) {
+    if (value === false || value == null) continue;
+    if (name.startsWith("on")) (element.handlers ??= {})[name] = element[name] = value;
+    else if (name === "style") for (const key in value) element.style.setProperty(key, value[key]);
+    else element.setAttribute(name, value === true ? "" : visible(value));
+  }
+  for (const node of toNodes(children)) element.append(node);
+  return element;
+}
+
+function toNodes(children) {
+  return children.flat(Infinity).filter((child) => child !== false && child != null && child !== "")
+    .map((child) => (child instanceof Node ? child : document.createTextNode(visible(child))));
+}
+
+/**
+ * Gives an element these children, and changes only what differs, so that focus, selection, typed
+ * text and scroll positions stay. An element with another `data-key` is replaced. The children of
+ * an element with `data-keep` are left alone.
+ */
+export function render(parent, ...children) {
+  updateChildren(parent, toNodes(children));
+}
+
+function updateChildren(parent, wanted) {
+  const present = [...parent.childNodes];
+  wanted.forEach((node, index) => {
+    const old = present[index];
+    if (!old) parent.append(node);
+    else if (old.nodeName !== node.nodeName || old.dataset?.key !== node.dataset?.key) old.replaceWith(node);
+    else if (old.nodeType !== Node.TEXT_NODE) updateElement(old, node);
+    else if (old.data !== node.data) old.data = node.data;
+  });
+  for (const old of present.slice(wanted.length)) old.remove();
+}
+
+const SET_BY_VISITOR = new Set(["open", "data-copied"]);
+
+function updateElement(old, node) {
+  for (const name of old.getAttributeNames()) {
+    if (!node.hasAttribute(name) && !SET_BY_VISITOR.has(name)) old.removeAttribute(name);
+  }
+  for (const { name, value } of node.attributes) {
+    if (old.getAttribute(name) === value || name === "open") continue;
+    if (name === "style") old.style.cssText = value; // the security policy refuses the attribute
+    else old.setAttribute(name, value);
+    if (name === "value" || name === "selected") old[name] = node[name];
+  }
+  for (const name in { ...old.handlers, ...node.handlers }) old[name] = node.handlers?.[name] ?? null;
+  old.handlers = node.handlers;
+  if (!node.hasAttribute("data-keep")) updateChildren(old, [...node.childNodes]);
+}

@@ -1,0 +1,1 @@
+"""Texts for people, which the commands and the console both show."""
