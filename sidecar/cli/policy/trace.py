@@ -12,7 +12,6 @@ from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.policy import expression_values
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.expression_values import Part
-from sidecar.cli.policy.wording import to_text
 from sidecar.core import canonical
 from sidecar.core.decision.gate import closed_reason
 from sidecar.core.rules import clauses
@@ -32,6 +31,7 @@ from sidecar.core.rules.policy_body import (
     ValidationBody,
 )
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.policy.wording import to_text
 
 
 class Outcome(Enum):

@@ -11,11 +11,11 @@ from sidecar.cli.manifests.loader import load_policy
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
-from sidecar.cli.policy.diff import effect
-from sidecar.cli.policy.diff.differences import Change, compare
-from sidecar.cli.policy.diff.effect import Effect
 from sidecar.core import canonical
 from sidecar.core.rules.policy import MAX_BYTES, PolicyBody
+from sidecar.explain.policy import effect
+from sidecar.explain.policy.differences import Change, compare
+from sidecar.explain.policy.effect import Effect
 
 SHOWN = 60  # characters of a text in a table; `-o json` prints the whole text
 

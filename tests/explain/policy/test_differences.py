@@ -5,8 +5,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar.cli.policy.diff.differences import Change, compare
-from sidecar.cli.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from sidecar.core.rules import audit_policy
 from sidecar.core.rules.policy_body import (
     TYPE,
@@ -22,6 +20,8 @@ from sidecar.core.rules.policy_body import (
     ValidationBody,
     VariableBody,
 )
+from sidecar.explain.policy.differences import Change, compare
+from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 
 CHAT = RuleBody("chat", "permit", ("POST",), ("/v1/chat",), (), "cut")
 OPS = RuleBody("ops", "deny", (), ("/ops/**",), (), "cut")

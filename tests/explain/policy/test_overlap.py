@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.policy.diff.overlap import can_overlap, covers
 from sidecar.core.rules.path_patterns import PathIndex, problem
 from sidecar.core.rules.policy_body import RuleBody
+from sidecar.explain.policy.overlap import can_overlap, covers
 
 segments = st.sampled_from(["a", "b", "*", "", "a;x"])
 patterns = (

@@ -19,9 +19,6 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
-from sidecar.cli.policy.diff import effect
-from sidecar.cli.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of
-from sidecar.cli.policy.wording import difference_to_text, to_text
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy_body import (
     BudgetsBody,
@@ -30,6 +27,9 @@ from sidecar.core.rules.policy_body import (
     RolloutBody,
     RuleBody,
 )
+from sidecar.explain.policy import effect
+from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of
+from sidecar.explain.policy.wording import difference_to_text, to_text
 
 _EffectOf = Callable[[Any, Any], Effect]
 

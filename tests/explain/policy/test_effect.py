@@ -3,15 +3,15 @@
 import pytest
 from hypothesis import given, settings
 
-from sidecar.cli.policy.diff import effect
-from sidecar.cli.policy.diff.differences import compare
-from sidecar.cli.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from sidecar.core import canonical
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.rules import policy
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import NO_ROUTES
+from sidecar.explain.policy import effect
+from sidecar.explain.policy.differences import compare
+from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from tests.cli.policy.policies import HEADS, policies
 
 

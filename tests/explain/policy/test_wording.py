@@ -3,7 +3,6 @@
 import msgspec
 import pytest
 
-from sidecar.cli.policy.wording import difference_to_text, to_text
 from sidecar.core.rules import audit_policy
 from sidecar.core.rules.policy_body import (
     AnnotationBody,
@@ -13,6 +12,7 @@ from sidecar.core.rules.policy_body import (
     HeaderEquals,
     RuleBody,
 )
+from sidecar.explain.policy.wording import difference_to_text, to_text
 
 ASKS = ExpressionBody(code=[["bool", True]], text="true  ||\n false")
 

@@ -14,9 +14,9 @@ from enum import Enum
 
 from msgspec import UNSET, UnsetType
 
-from sidecar.cli.policy.diff.overlap import can_overlap, covers
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, ValidationBody
+from sidecar.explain.policy.overlap import can_overlap, covers
 
 
 class Effect(Enum):

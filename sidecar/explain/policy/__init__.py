@@ -1,0 +1,1 @@
+"""Policies as text, and the differences between two policies with their effects."""
