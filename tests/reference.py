@@ -12,13 +12,13 @@ import msgspec
 
 from sidecar import clock
 from sidecar.authority.issuer_driver import IssuerStatus
-from sidecar.cli.explain.advice import ADVICE
 from sidecar.cli.main import epochgate
 from sidecar.cli.output import console
 from sidecar.config import keys
 from sidecar.config.field import Unit
 from sidecar.core.log import record
 from sidecar.core.reason import Reason
+from sidecar.explain.advice import ADVICE
 from sidecar.telemetry import logs
 from sidecar.telemetry.authority_metrics import AuthorityMetrics
 from sidecar.telemetry.metrics import Metrics

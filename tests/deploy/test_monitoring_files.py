@@ -12,7 +12,7 @@ import yaml
 
 from sidecar import clock
 from sidecar.authority.issuer_driver import IssuerStatus
-from sidecar.cli.explain.alerts import ALERTS
+from sidecar.explain.alerts import ALERTS
 from sidecar.telemetry.authority_metrics import AuthorityMetrics
 from sidecar.telemetry.metrics import Metrics
 from tests import runbook_pages

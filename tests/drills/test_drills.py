@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from sidecar.cli.explain import catalog
+from sidecar.explain import catalog
 from tests.drills.harness import runner, scripts
 from tests.drills.harness.members import until
 from tests.drills.harness.scripts import drill

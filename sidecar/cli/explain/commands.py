@@ -5,14 +5,14 @@ import textwrap
 
 import click
 
-from sidecar.cli.explain import catalog
-from sidecar.cli.explain.advice import ADVICE
-from sidecar.cli.explain.alerts import ALERTS
-from sidecar.cli.explain.runbook import Runbook
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import USAGE, CliError, print_json, table
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.explain import catalog
+from sidecar.explain.advice import ADVICE
+from sidecar.explain.alerts import ALERTS
+from sidecar.explain.runbook import Runbook
 
 _WIDTH = 100
 _EXAMPLES = """\b

@@ -5,10 +5,10 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from sidecar.cli.explain import catalog
-from sidecar.cli.explain.advice import ADVICE
 from sidecar.cli.explain.commands import explain
 from sidecar.core.reason import Reason
+from sidecar.explain import catalog
+from sidecar.explain.advice import ADVICE
 
 
 @pytest.mark.parametrize("code", ["EG102", "eg102", "lease-expired"])

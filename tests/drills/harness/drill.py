@@ -9,8 +9,8 @@ import sys
 import time
 from pathlib import Path
 
-from sidecar.cli.explain import catalog
 from sidecar.cli.local_fleet.fleet import COMMAND_S
+from sidecar.explain import catalog
 from tests import mounted
 from tests.drills.harness import load, verdict
 from tests.drills.harness.fleet import Finished, Fleet

@@ -7,11 +7,11 @@ import functools
 import importlib
 import pkgutil
 
-from sidecar.cli.explain import incidents as incident_modules
-from sidecar.cli.explain.advice import ADVICE
-from sidecar.cli.explain.alerts import ALERTS
-from sidecar.cli.explain.runbook import Runbook, Step
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.explain import incidents as incident_modules
+from sidecar.explain.advice import ADVICE
+from sidecar.explain.alerts import ALERTS
+from sidecar.explain.runbook import Runbook, Step
 
 
 @functools.cache

@@ -1,6 +1,6 @@
 """Incidents of authorities: shared keys, old files, wrong clocks, and beats that stop."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

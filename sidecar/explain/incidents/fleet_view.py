@@ -1,6 +1,6 @@
 """Incidents that the fleet view shows: closed or silent sidecars, authorities, clocks, denials."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 _FLEET = "epochgate status --fleet"
 _EPOCH = {"EPOCH": "Number of the current epoch, from the column `EPOCH`."}

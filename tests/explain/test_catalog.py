@@ -7,10 +7,10 @@ import sys
 
 import pytest
 
-from sidecar.cli.explain import catalog, incidents
-from sidecar.cli.explain.alerts import ALERTS
-from sidecar.cli.explain.runbook import Runbook, Step
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.explain import catalog, incidents
+from sidecar.explain.alerts import ALERTS
+from sidecar.explain.runbook import Runbook, Step
 from tests.test_docs import unknown_words
 
 WRITTEN = [*ALERTS, *catalog.incidents()]
@@ -54,7 +54,7 @@ def test_the_commands_of_a_runbook_are_valid_and_their_options_exist(runbook):
 
 def test_a_new_module_is_found_without_a_list(tmp_path, monkeypatch):
     (tmp_path / "planted.py").write_text(
-        "from sidecar.cli.explain.runbook import Runbook\n"
+        "from sidecar.explain.runbook import Runbook\n"
         "INCIDENTS = (Runbook('planted-fault', 't', 's', 'c', ()),)"
     )
     monkeypatch.setattr(incidents, "__path__", [str(tmp_path)])

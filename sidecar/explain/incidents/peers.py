@@ -1,6 +1,6 @@
 """Incidents in which Redis peers fail, lose their data or refuse a password."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

@@ -4,7 +4,7 @@ These runbooks help to find the cause. The runbooks in `incidents/` end it, and 
 lead to them.
 """
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 _URL = {
     "STATUS_URL": "URL of the status port of the process that the alert names, such as "

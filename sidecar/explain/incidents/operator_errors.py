@@ -1,6 +1,6 @@
 """Incidents in which a signed change does something else than its signer meant."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 _REASON = "Text for the signed object, such as the number of your ticket."
 

@@ -1,6 +1,6 @@
 """Incidents of the audit log of a sidecar, and questions that the log answers."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 _CHECK = "epochgate check --only disk"
 _PRUNE = 'epochgate audit prune --archive "$ARCHIVE"'

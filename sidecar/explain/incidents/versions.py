@@ -1,6 +1,6 @@
 """Incidents in which a process is too old for what was signed."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

@@ -1,6 +1,6 @@
 """Incidents in which an authority has lost its disk, or a domain has lost its keys."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

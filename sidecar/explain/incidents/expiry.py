@@ -1,6 +1,6 @@
 """Incidents in which a signed object has expired."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

@@ -1,6 +1,6 @@
 """Incidents in which a process has ended, or does not serve after its restart."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

@@ -1,6 +1,6 @@
 """The incident in which the trust document or the beat keys have expired."""
 
-from sidecar.cli.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step
 
 INCIDENTS = (
     Runbook(

@@ -4,7 +4,7 @@
 running sidecar does not need them.
 """
 
-from sidecar.cli.explain.exchange_advice import EXCHANGE_ADVICE, Advice
+from sidecar.explain.exchange_advice import EXCHANGE_ADVICE, Advice
 
 _PEER = "`epochgate status` shows which peer is affected. Find out who can write to that peer."
 
