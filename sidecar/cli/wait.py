@@ -11,11 +11,12 @@ from sidecar import clock
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.fleet_status import live_fleet
-from sidecar.cli.fleet_status.live_fleet import Instance, LiveFleet
+from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.fleet_view.instances import Instance
 from sidecar.sync.redis_client import Peer
 
 _NOBODY = "nobody reports"

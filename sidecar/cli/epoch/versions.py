@@ -5,13 +5,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.epoch_plan import CeremonyError, EpochPlan
-from sidecar.cli.fleet_status.reports import list_names, read_instances
+from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.core import readable
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.fleet_view.names import list_names
 
 
 async def check_readers(

@@ -1,1 +1,1 @@
-"""The command `epochgate explain`, and the runbooks that it prints."""
+"""The command `epochgate explain`."""

@@ -19,7 +19,7 @@ from sidecar import clock
 from sidecar.authority.fleet import SILENT, Row
 from sidecar.cli.fleet_status import denials, live_fleet, reports
 from sidecar.cli.fleet_status.denials import Baseline, DenialCount, Result
-from sidecar.cli.fleet_status.live_fleet import Instance, LiveFleet
+from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.cli.fleet_status.overview import format_share
 from sidecar.cli.fleet_status.watch_display import Display, FleetView, make_display
 from sidecar.cli.options.common_options import DURATION
@@ -27,6 +27,8 @@ from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.objects.epoch import Epoch
+from sidecar.fleet_view.instances import Instance
+from sidecar.fleet_view.names import list_names
 from sidecar.sync.redis_client import Peer
 
 DEFAULT_MAX_DENIALS = 5.0
@@ -119,7 +121,7 @@ def watch_fleet(
 def _check_denials(view: FleetView, check: DenialCheck) -> None:
     if few := [one.service for one in view.denials if one.result is Result.TOO_FEW]:
         console.print_text(
-            f"warning: denials of {reports.list_names(few)} have risen, but there were too few "
+            f"warning: denials of {list_names(few)} have risen, but there were too few "
             "requests to rule out chance; check again with epochgate status --fleet",
             err=True,
         )
@@ -131,7 +133,7 @@ def _check_denials(view: FleetView, check: DenialCheck) -> None:
         ]
         raise CliError(
             f"epoch {view.number}: the share of denied requests rose by more than "
-            f"{check.max_points:g} percentage points for {reports.list_names(changes)}; the epoch "
+            f"{check.max_points:g} percentage points for {list_names(changes)}; the epoch "
             "stays in force: undo it with epochgate epoch rollback, or permit an intended rise "
             "with --max-denials"
         )

@@ -15,11 +15,11 @@ from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing.peer_objects import read_unverified
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.fleet_status.clock_check import POLL_S, WATCH_S
-from sidecar.cli.fleet_status.reports import list_names
 from sidecar.core.objects import beat, epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.fleet_view.names import list_names
 from sidecar.sync.redis_client import Peer
 
 NEXT_STEP = (

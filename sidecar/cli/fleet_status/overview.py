@@ -10,16 +10,17 @@ from sidecar.authority.fleet import SILENT
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
-from sidecar.cli.fleet_status import problems
-from sidecar.cli.fleet_status.live_fleet import CONFIRM_MAX_MS, POLL_S, Instance, LiveFleet
+from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.decision.report_counters import Traffic
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch, Beats, BeatsRead
-from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.fleet_view import problems
+from sidecar.fleet_view.authorities import add_reported_silence, beats_read
+from sidecar.fleet_view.instances import CONFIRM_MAX_MS, Instance
 from sidecar.sync.redis_client import Peer
 from sidecar.telemetry.diagnosis.diagnosis import describe_authority
 
@@ -99,13 +100,13 @@ async def read_overview(
         watch.update(await _read_beats(peers, trust), clock.now())
         await live.read()
         if is_last or (live.is_settled and _is_settled(watch, live.instances)):
-            _add_reported_silence(watch, live.instances)
+            add_reported_silence(watch, live.instances)
             return Overview(live.instances, watch, failed | live.failures)
         await asyncio.sleep(POLL_S)
 
 
 async def _read_beats(peers: Sequence[Peer], trust: Trust) -> BeatsRead:
-    sent, limits = clock.now(), trust.body.limits
+    sent = clock.now()
     issuers = sorted(trust.usable_keys(Role.BEAT, sent.wall))
     keys = tuple(redis_keys.beat_key(trust.domain, issuer) for issuer in issuers)
     replies = await asyncio.gather(*(peer_objects.read_unverified([one], keys) for one in peers))
@@ -114,9 +115,7 @@ async def _read_beats(peers: Sequence[Peer], trust: Trust) -> BeatsRead:
         for peer, (raws, results) in zip(peers, replies, strict=True)
         if results[peer.id] == peer_objects.OK
     }
-    terms = LeaseTerms(limits.ttl_max_ms, limits.skew_max_ms, limits.drift_ppm)
-    threshold = trust.role_keys(Role.BEAT).threshold
-    return BeatsRead(sent, by_peer, issuers, threshold, trust.body.quorum.r, terms)
+    return beats_read(sent, by_peer, trust)
 
 
 def _is_settled(watch: AuthorityWatch, instances: Sequence[Instance]) -> bool:
@@ -128,15 +127,6 @@ def _is_settled(watch: AuthorityWatch, instances: Sequence[Instance]) -> bool:
         or (one.has_signed and (one.name not in doubted or one.ahead_ms is not None))
         for one in watch.authorities
     )
-
-
-def _add_reported_silence(watch: AuthorityWatch, instances: Sequence[Instance]) -> None:
-    """Believe the sidecars about an authority that signs too rarely for this command to tell."""
-    live = [one for one in instances if one.state != SILENT]
-    silent = {name for one in live for name in one.figures.silent_authorities}
-    for authority in watch.authorities:
-        if authority.state is AuthorityState.UNKNOWN and authority.name in silent:
-            authority.state = AuthorityState.SILENT
 
 
 def format_share(traffic: Traffic | None) -> str | None:

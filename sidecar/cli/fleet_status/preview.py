@@ -13,12 +13,13 @@ from sidecar.authority.signing import epoch_impact, peer_objects
 from sidecar.authority.signing.epoch_impact import Denial, ReportingFleet
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
 from sidecar.authority.signing.service_entries import changed_services
-from sidecar.cli.fleet_status.reports import count_instances, list_names, read_instances
+from sidecar.cli.fleet_status.reports import count_instances, read_instances
 from sidecar.cli.output import console
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.decision.snapshot import State
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Trust
+from sidecar.fleet_view.names import list_names
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,7 +15,6 @@ from sidecar.core.objects.trust import Trust
 
 POLL_S = 0.1
 RECENT_MS = 60_000
-NAMES_MAX = 20  # instances in one line
 
 
 async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> list[Member]:
@@ -31,12 +30,6 @@ async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -
     if len(recent) < len(members) and await peer_objects.read_beats(peers, trust, now):
         return members
     return recent
-
-
-def list_names(names: Sequence[str]) -> str:
-    """Return names for one line of text; of a long list only the first ones."""
-    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
-    return ", ".join(names[:NAMES_MAX]) + more
 
 
 def count_instances(part: int, total: int) -> str:

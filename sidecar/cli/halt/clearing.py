@@ -26,6 +26,7 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import CLEAR_ROLES, Order
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
+from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
 
 
@@ -79,7 +80,7 @@ def _warn_of_other_halts(others: Sequence[Order], members: Sequence[Member]) -> 
     if names := [member.name for member in members if _stops(others, member)]:
         count = reports.count_instances(len(names), len(members))
         console.print_text(
-            f"warning: clear: other halts still stop {count}: {reports.list_names(names)}; see: "
+            f"warning: clear: other halts still stop {count}: {list_names(names)}; see: "
             "epochgate halts",
             err=True,
         )
@@ -119,7 +120,7 @@ def _preview(
         held = {member.name for member in members if _stops(others, member)}
         if names := [name for name in released if name not in held]:
             count = reports.count_instances(len(names), len(members))
-            yield f"{count} will no longer be halted: {reports.list_names(names)}"
+            yield f"{count} will no longer be halted: {list_names(names)}"
         else:
             yield f"The halt applied to {describe_effect(scope.kind, scope.value)}."
     elif halt_id in found.orders.cleared:
@@ -145,7 +146,7 @@ def _stops(halts: Sequence[Order], member: Member) -> bool:
 
 def _quarantined(members: Sequence[Member]) -> str:
     code = Reason.QUARANTINED.code
-    return reports.list_names([one.name for one in members if code in one.report.body.reasons])
+    return list_names([one.name for one in members if code in one.report.body.reasons])
 
 
 def _describe(halt: Order) -> str:

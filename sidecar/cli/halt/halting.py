@@ -30,6 +30,7 @@ from sidecar.core.objects import halt
 from sidecar.core.objects.halt import HALT_ROLES, Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
@@ -152,12 +153,12 @@ def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
         return
     if stopped:
         count = reports.count_instances(len(stopped), len(members))
-        console.print_text(f"The halt stops {count}: {reports.list_names(stopped)}", err=True)
+        console.print_text(f"The halt stops {count}: {list_names(stopped)}", err=True)
     elif members and (scope.kind in ("model", "tenant") or not doubt):
-        names = reports.list_names([member.name for member in members])
+        names = list_names([member.name for member in members])
         console.print_text(f"The halt applies to such requests on: {names}", err=True)
     if scope.kind == "route" and outcome.names and scope.value in outcome.names.routes:
-        paths = reports.list_names(outcome.names.routes[scope.value])
+        paths = list_names(outcome.names.routes[scope.value])
         console.print_text(f"Route {scope.value} has these paths: {paths}", err=True)
     console.print_text("To end the halt:", f"  {undo}", err=True)
 

@@ -40,6 +40,7 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import Reason
+from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
@@ -251,7 +252,7 @@ def _quarantined(members: Iterable[Member]) -> str:
     # A local fault, such as a damaged disk, has the same state and no evidence.
     codes = {Reason.EQUIVOCATION.code, Reason.AUTHORITY_CONFLICT.code}
     bodies = (one.report.body for one in members if one.report.body.state == "quarantined")
-    return reports.list_names([body.instance for body in bodies if codes & set(body.reasons)])
+    return list_names([body.instance for body in bodies if codes & set(body.reasons)])
 
 
 def _describe(evidence: str, cause: str) -> str:

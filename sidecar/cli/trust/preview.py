@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 from sidecar import clock
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.cli.fleet_status.reports import count_instances, list_names
+from sidecar.cli.fleet_status.reports import count_instances
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console, questions
 from sidecar.cli.output.console import CliError
@@ -13,6 +13,7 @@ from sidecar.cli.output.next_command import format_command
 from sidecar.cli.trust import fleet_view
 from sidecar.cli.trust.effects import Change, Effect, list_effects
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.fleet_view.names import list_names
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,13 +13,14 @@ from typing import Any
 import pytest
 
 from sidecar import clock
-from sidecar.cli.fleet_status import convergence, live_fleet
+from sidecar.cli.fleet_status import convergence
 from sidecar.cli.fleet_status.watch_display import FleetView
 from sidecar.cli.output.console import TIMED_OUT
 from sidecar.core import canonical
 from sidecar.core.issuer.fleet import Fleet as Known
 from sidecar.core.objects.epoch import Epoch, Scope
 from sidecar.core.objects.trust import Mark, Role
+from sidecar.fleet_view.instances import judge
 from tests import builders
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import Reporting, reporting
@@ -51,7 +52,7 @@ def said(made: Epoch, **changes: Any) -> dict[str, Any]:
 def view(made: Epoch, *reports: bytes, services: tuple[str, ...] = ()) -> FleetView:
     known, now = Known("test", 10_000), clock.now()
     known.update([reports], now)
-    instances = [live_fleet.judge(one, now, is_confirmed=True) for one in known.members]
+    instances = [judge(one, now, is_confirmed=True) for one in known.members]
     return convergence.view_fleet(instances, made, 0, services)
 
 

@@ -4,10 +4,11 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.fleet_status.live_fleet import Instance, LiveFleet, judge
+from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.core.issuer import fleet
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.peers import redis_keys
+from sidecar.fleet_view.instances import Instance, judge
 from sidecar.sync.redis_client import Peer
 from tests import builders
 from tests.builders import NOW, now
