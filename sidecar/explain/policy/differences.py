@@ -19,7 +19,9 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
+from sidecar.core import canonical
 from sidecar.core.rules.clauses import or_empty
+from sidecar.core.rules.policy import MAX_BYTES
 from sidecar.core.rules.policy_body import (
     BudgetsBody,
     ParentBody,
@@ -51,6 +53,22 @@ class Change:
     before: str
     after: str
     effect: Effect
+
+
+# Reported if the bytes differ although no field does, so that different policies never look equal.
+_BYTES = Change("bytes", "changed", "", "", Effect.EITHER)
+
+
+def compare_bytes(old: bytes, new: bytes) -> list[Change]:
+    """Return all differences between two policies as they are signed.
+
+    Raises:
+        ProtocolError: the bytes are no policy.
+    """
+    if old == new:
+        return []
+    before, after = (canonical.load(raw, PolicyBody, MAX_BYTES) for raw in (old, new))
+    return compare(before, after) or [_BYTES]
 
 
 def compare(old: PolicyBody, new: PolicyBody) -> list[Change]:

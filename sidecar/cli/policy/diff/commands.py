@@ -12,19 +12,11 @@ from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.core import canonical
-from sidecar.core.rules.policy import MAX_BYTES, PolicyBody
 from sidecar.explain.policy import effect
-from sidecar.explain.policy.differences import Change, compare
-from sidecar.explain.policy.effect import Effect
+from sidecar.explain.policy.differences import Change, compare_bytes
+from sidecar.explain.policy.effect import SUMMARIES, Effect
 
 SHOWN = 60  # characters of a text in a table; `-o json` prints the whole text
-
-SUMMARIES = {
-    Effect.NONE: "no decision changes",
-    Effect.LOOSENS: "loosens: every request that is permitted now stays permitted",
-    Effect.TIGHTENS: "tightens: every request that is denied now stays denied",
-    Effect.EITHER: "may loosen and tighten; to see the effect, run: epochgate policy replay",
-}
 
 
 @click.command(
@@ -65,11 +57,7 @@ def diff(
         raws = load_policy(old), load_policy(new)
     else:
         raise click.UsageError("give the files OLD and NEW, or --for SERVICE and one file")
-    if raws[0] == raws[1]:
-        changes = []
-    else:
-        before, after = (canonical.load(raw, PolicyBody, MAX_BYTES) for raw in raws)
-        changes = compare(before, after) or [_BYTES]
+    changes = compare_bytes(*raws)
     total = effect.combine(change.effect for change in changes)
     if output == "json":
         console.print_json(_as_json(raws, changes, total))
@@ -77,10 +65,6 @@ def diff(
         _show(changes, total)
     if changes:
         click.get_current_context().exit(console.DIFFERENT)
-
-
-# Reported if the bytes differ although no field does, so that different policies never look equal.
-_BYTES = Change("bytes", "changed", "", "", Effect.EITHER)
 
 
 def _show(changes: Sequence[Change], total: Effect) -> None:
