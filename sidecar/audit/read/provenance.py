@@ -32,10 +32,15 @@ def gather(journals: Iterable[Path], record: DecisionRecord) -> Provenance:
         ProtocolError: AUDIT_CHAIN_BREAK if a segment is missing.
         OSError: a journal cannot be read.
     """
+    return select(state_changes(chain.from_iterable(map(segments.lines, journals))), record)
+
+
+def select(changes: Iterable[StateChangeRecord], record: DecisionRecord) -> Provenance:
+    """Return the envelopes that a decision refers to, as far as these records contain them."""
     envelopes: dict[str, str] = {}
     trust_documents: dict[int, str] = {}
     services: tuple[str, ...] = ()
-    for change in chain.from_iterable(_state_changes(folder) for folder in journals):
+    for change in changes:
         text, sha256 = change.detail.get("envelope"), change.detail.get("sha256")
         version = change.detail.get("version")
         if not isinstance(text, str) or not isinstance(sha256, str):
@@ -55,8 +60,9 @@ def gather(journals: Iterable[Path], record: DecisionRecord) -> Provenance:
     )
 
 
-def _state_changes(folder: Path) -> Iterator[StateChangeRecord]:
-    for line in segments.lines(folder):
+def state_changes(lines: Iterable[bytes]) -> Iterator[StateChangeRecord]:
+    """Yield the records of trust documents, epochs and beats among some lines of a journal."""
+    for line in lines:
         if not any(word in line for word in _TYPE_FIELDS):
             continue
         try:

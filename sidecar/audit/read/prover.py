@@ -1,7 +1,8 @@
 """Makes inclusion proofs and tile copies of a journal that others can verify on their own.
 
 Both read the records under the newest checkpoint once and calculate their root on the way. If the
-records do not match the signed root, nothing is handed out.
+records do not match the signed root, nothing is handed out. A caller that makes many proofs can
+keep the roots of subtrees, so that only a few records are read for each proof.
 """
 
 from collections.abc import Callable, Iterator
@@ -10,6 +11,7 @@ from pathlib import Path
 
 from sidecar.audit.format import checkpoints, log_start, segments
 from sidecar.audit.format.log_start import LogStart
+from sidecar.audit.read import lookup
 from sidecar.core.log import merkle, proof
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
@@ -20,6 +22,7 @@ from sidecar.core.reason import ProtocolError, Reason
 PROGRESS_RECORDS = 50_000
 
 Progress = Callable[[int, int], None]  # number of records and bytes so far
+RunRoot = Callable[[LogStart, proof.Run], bytes]  # returns the root over a run of records
 
 
 class NotYetError(Exception):
@@ -67,9 +70,28 @@ def prove(folder: Path, index: int, key: NoteKey, progress: Progress | None = No
     )
 
 
-def _prove(
-    folder: Path, start: LogStart, index: int, key: NoteKey, progress: Progress | None
-) -> ProvedRecord:
+def prove_from_roots(folder: Path, index: int, key: NoteKey, run_root: RunRoot) -> ProvedRecord:
+    """Return the same proof as `prove`, with the hashes that `run_root` returns.
+
+    The hashes need not be trusted, because the proof is verified before it is returned. The errors
+    are those of `prove`.
+    """
+
+    def prove_from(start: LogStart) -> ProvedRecord:
+        raw, checkpoint = _covering_checkpoint(folder, start, index, key)
+        line = next(lookup.lines_between(folder, index, index + 1), b"")
+        hashes = tuple(run_root(start, run) for run in proof.inclusion_runs(index, checkpoint.size))
+        leaf = merkle.leaf_hash(line)
+        if not merkle.verify_inclusion(index, checkpoint.size, leaf, hashes, checkpoint.root):
+            raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, "the records do not match the checkpoint")
+        return ProvedRecord(line, TlogProof(index, hashes, raw), checkpoint)
+
+    return log_start.retry_if_pruned(folder, prove_from)
+
+
+def _covering_checkpoint(
+    folder: Path, start: LogStart, index: int, key: NoteKey
+) -> tuple[bytes, Checkpoint]:
     raw, checkpoint = _cosigned_checkpoint(folder, start, index, key) or _newest_checkpoint(
         folder, key
     )
@@ -77,6 +99,13 @@ def _prove(
         raise NotYetError(f"record {index}: the newest checkpoint covers {checkpoint.size} records")
     if index < start.pruned:
         raise PrunedError(f"record {index} was pruned, as record {start.record} documents")
+    return raw, checkpoint
+
+
+def _prove(
+    folder: Path, start: LogStart, index: int, key: NoteKey, progress: Progress | None
+) -> ProvedRecord:
+    raw, checkpoint = _covering_checkpoint(folder, start, index, key)
     boundary = start.boundary
     roots = proof.RunRoots(
         proof.inclusion_runs(index, checkpoint.size), boundary.size, boundary.subtrees
