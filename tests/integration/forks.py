@@ -104,13 +104,17 @@ class Forks:
 
 
 @contextmanager
-def forked_fleets():
-    """Let local fleets start their commands, authorities and sidecars as forks during the block."""
+def forked_fleets(*modules):
+    """Let local fleets start their commands, authorities and sidecars as forks during the block.
+
+    Args:
+        modules: Names of further modules that the forks need.
+    """
     from sidecar.cli.local_fleet import fleet, processes  # noqa: PLC0415 (not in the server)
     from sidecar.cli.main import COMMANDS  # noqa: PLC0415
 
     commands = [place.partition(":")[0] for place, _ in COMMANDS.values()]
-    forks = Forks([*SIDECAR, "sidecar.processes.authority", *commands])
+    forks = Forks([*SIDECAR, "sidecar.processes.authority", *commands, *modules])
     epochgate = [str(part) for part in processes.epochgate()]
     spawn = processes.spawn
 
