@@ -1,0 +1,83 @@
+"""What each part of the console gets, and what it gives to the server.
+
+A part is a package with a module `part.py`, whose function `build(context)` returns a `Part`.
+"""
+
+from collections.abc import Callable, Coroutine, Sequence
+from dataclasses import dataclass, field
+from traceback import format_exception
+from typing import Any, TypeVar, cast
+
+from aiohttp import web
+
+from sidecar.clock import Clock
+from sidecar.config.roles.console import ConsoleConfig
+from sidecar.console.authorities import AuthorityWatcher
+from sidecar.console.peers import PeerWatcher
+from sidecar.console.server.events import Events, Topic
+from sidecar.console.server.hidden import Hidden
+from sidecar.console.server.work import Work
+from sidecar.core.objects.trust import Trust
+from sidecar.telemetry import logs
+from sidecar.telemetry.logs import Log
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """The server's side of one page.
+
+    Attributes:
+        routes: Its routes, such as `web.get("/api/proof", handler)`.
+        topics: Its topics. The server adds the route /api/NAME for each.
+        run: Runs in the background until it is cancelled. If it raises, the process ends.
+    """
+
+    routes: Sequence[web.RouteDef] = ()
+    topics: Sequence[Topic] = ()
+    run: Callable[[], Coroutine[None, None, None]] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """What all parts share.
+
+    Attributes:
+        config: The settings. `state_dir` exists, unless it is None.
+        now: Reads the clocks.
+        log: The log of the process.
+        peers: What the peers hold, and connections to them.
+        authorities: What the public ports of the authorities answer.
+        events: The topics and their listeners.
+        hidden: What visitors must not see.
+        work: The limit for expensive requests.
+    """
+
+    config: ConsoleConfig
+    now: Clock
+    log: Log
+    peers: PeerWatcher
+    authorities: AuthorityWatcher
+    events: Events
+    hidden: Hidden
+    work: Work = field(default_factory=Work)
+    _shared: dict[Callable[..., Any], Any] = field(default_factory=dict, init=False)
+
+    def shared(self, make: "Callable[[Context], T]") -> T:
+        """Return `make(context)`, which is called only once, for objects that several parts use."""
+        if make not in self._shared:
+            self._shared[make] = make(self)
+        return cast("T", self._shared[make])
+
+
+def create(config: ConsoleConfig, trust: Trust, now: Clock, log: Log) -> Context:
+    """Return the context of a console. Nothing is read until its watchers run."""
+
+    def on_error(topic: str, error: Exception) -> None:
+        log.error(logs.INTERNAL_ERROR, topic=topic, traceback="".join(format_exception(error)))
+
+    events = Events(on_error)
+    peers = PeerWatcher(config.peers, trust, now, log, events.refresh)
+    authorities = AuthorityWatcher(config.authorities, now)
+    return Context(config, now, log, peers, authorities, events, Hidden.of(config.hide))
