@@ -1,0 +1,116 @@
+"""Turns the text of the search field into conditions. Pasted values are recognised by their form.
+
+The names and the times are those of `epochgate audit query`.
+"""
+
+import difflib
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+from sidecar.config import units
+from sidecar.console.lineage.copies import DECISION_ID
+from sidecar.console.server.answers import SAFE_INTEGER_MAX, ApiError
+from sidecar.core.reason import BY_CODE
+
+Conditions = dict[str, str | int]
+
+_TRACE = re.compile(r"([0-9a-f]{32})|[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}(?:-.*)?")
+_DIGEST = re.compile(r"[0-9a-f]{64}")
+_INSTANCE = re.compile(r".+-[0-9a-f]{16}")
+_DATE = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
+_NAMED = re.compile(r"([A-Za-z_-]+)[:=](.*)")
+_CODES = {word: code for code, reason in BY_CODE.items() for word in (code.lower(), reason.slug)}
+_DECISIONS = {"permit": "permit", "permitted": "permit", "deny": "deny", "denied": "deny"}
+# The names of headers and of the fields of a record, so that a whole line can be pasted.
+_ALIASES = {
+    "traceparent": "trace", "trace_id": "trace", "decision_id": "id", "request": "id",
+    "x-epochgate-decision-id": "id", "x-epochgate-reason": "reason", "parent_id": "parent",
+    "subject_h": "subject", "tenant_h": "tenant", "inst": "instance",
+}  # fmt: skip
+
+
+def _matching(pattern: re.Pattern[str]) -> Callable[[str], str | None]:
+    def read(text: str) -> str | None:
+        match = pattern.fullmatch(text.lower())
+        return match and match[match.lastindex or 0]
+
+    return read
+
+
+_ID_FORM = "a decision ID, such as 7c5c667cb5e44bc4-222"
+_DIGEST_FORM = "the digest of 64 hex digits that records contain instead of the name"
+# In the order in which a value without a name is tried.
+_FIELDS: dict[str, tuple[Callable[[str], str | None], str]] = {
+    "id": (_matching(DECISION_ID), _ID_FORM),
+    "parent": (_matching(DECISION_ID), _ID_FORM),
+    "trace": (_matching(_TRACE), "a trace ID of 32 hex digits, or a traceparent"),
+    "subject": (_matching(_DIGEST), _DIGEST_FORM),
+    "tenant": (_matching(_DIGEST), _DIGEST_FORM),
+    "reason": (lambda text: _CODES.get(text.lower()), "a reason code, such as EG204"),
+    "decision": (lambda text: _DECISIONS.get(text.lower()), "permit or deny"),
+    "instance": (str, "the name of an instance"),
+    "route": (str, "the name of a route"),
+}
+NAMES = (*_FIELDS, "since", "until")
+
+
+def parse(text: str, now_ms: int) -> Conditions:
+    """Return the conditions in a text; `since` and `until` are ms since 1970.
+
+    Raises:
+        ApiError: a word is invalid, or a condition is given twice.
+    """
+    text = re.sub(r"""["',]""", " ", text)
+    text = re.sub(r"(?<=[A-Za-z]) ?([:=])\s+", r"\1", text)
+    text = re.sub(r"(?<=-[0-9]{2}) (?=[0-9]{2}:[0-9]{2})", "T", text)
+    text = re.sub(r"(?<=[0-9]) UTC\b|(?<=[0-9][smhd]) ago\b", "", text)
+    conditions: Conditions = {}
+    for word in text.split():
+        name, value = _split(word)
+        parsed = _read_time(name, value, now_ms) if name not in _FIELDS else _read(name, value)
+        if conditions.setdefault(name, parsed) != parsed:
+            raise ApiError(400, f"The search has two different values for {name}. Give only one.")
+    return conditions
+
+
+def _split(word: str) -> tuple[str, str]:
+    if (named := _NAMED.fullmatch(word)) is None:
+        return _recognise(word), word
+    name = _ALIASES.get(named[1].lower(), named[1].lower())
+    if name not in NAMES:
+        close = difflib.get_close_matches(name, NAMES, 1)
+        advice = f"Did you mean {close[0]}:?" if close else f"Use one of {', '.join(NAMES)}."
+        raise ApiError(400, f'You cannot search by "{named[1]}". {advice}')
+    return name, named[2]
+
+
+def _recognise(word: str) -> str:
+    for name, (read, _) in _FIELDS.items():
+        if read is not str and read(word):
+            return name
+    if word.startswith("/"):
+        raise ApiError(400, "You cannot search by path. Search by the name of the route instead.")
+    if re.fullmatch("(?i)EG[0-9]+", word):
+        return "reason"
+    if _DATE.match(word):
+        return "since"
+    return "instance" if _INSTANCE.fullmatch(word) else "route"
+
+
+def _read(name: str, value: str) -> str:
+    read, form = _FIELDS[name]
+    if parsed := read(value):
+        return parsed
+    raise ApiError(400, f'The value of {name} must be {form}, but it is "{value}".')
+
+
+def _read_time(name: str, value: str, now_ms: int) -> int:
+    try:
+        if not _DATE.match(value):
+            return max(-SAFE_INTEGER_MAX, now_ms - units.duration(value))
+        when = datetime.fromisoformat(value.upper())
+        return round((when if when.tzinfo else when.replace(tzinfo=UTC)).timestamp() * 1000)
+    except (ValueError, OverflowError):
+        form = "like 15m, 2h, 1d or 2026-11-26T05:00:00Z"
+        raise ApiError(400, f'The value of {name} must be {form}, but it is "{value}".') from None
