@@ -9,14 +9,14 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock, credentials
-from sidecar.config.credential_files import ServerTlsFiles
+from sidecar import __version__, clock
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.sections import Address, Proxy
 from sidecar.injector import config, template
 from sidecar.injector.metrics import InjectorMetrics
 from sidecar.injector.template import Template
 from sidecar.injector.webhook import Webhook
+from sidecar.processes.parts.credential_renewal import renewing_context
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError, system_message
@@ -36,7 +36,7 @@ async def run_injector(path: Path) -> None:
     """
     settings = config.read(path, os.environ)
     pod_template = _read_template(settings.template)
-    tls = await _renewing_context(settings.tls)
+    tls = await renewing_context(settings.tls)
     log = logs.setup("info", sys.stdout, lambda _level: None)
     log.info(logs.STARTED, version=__version__, role="injector")
     metrics = InjectorMetrics()
@@ -68,27 +68,6 @@ def _read_template(path: Path) -> Template:
     except ValueError as error:
         problem = str(error)
     raise ConfigError([Problem("spec.template", f"{path}: {problem}")])
-
-
-async def _renewing_context(files: ServerTlsFiles) -> ssl.SSLContext:
-    """Return TLS settings that give each new connection the newest usable certificate."""
-    certificate = credentials.shared(files)
-    try:
-        first = newest = await certificate.current()
-    except credentials.CredentialError as error:
-        raise StartError(f"spec.tls: {error}") from None
-
-    def use(context: ssl.SSLContext) -> None:
-        nonlocal newest
-        newest = context
-
-    def on_handshake(connection: ssl.SSLObject, _name: str | None, _first: object) -> None:
-        connection.context = newest
-        certificate.reload()  # in a thread; a new certificate is for the connections after this one
-
-    certificate.subscribe(use)
-    first.sni_callback = on_handshake
-    return first
 
 
 async def _listen_with_tls(

@@ -15,11 +15,11 @@ from sidecar.audit.write import journal_folder
 from sidecar.config import read
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.roles.log_store import LogStoreConfig
-from sidecar.processes import state_folder
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError, system_message
+from sidecar.processes.system import state_folder
 from sidecar.processes.system.signals import Shutdown
 from sidecar.telemetry import logs, status_port
 from sidecar.telemetry.logs import Log

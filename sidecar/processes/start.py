@@ -14,10 +14,9 @@ from sidecar.config import check
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
-from sidecar.processes import state_folder
 from sidecar.processes.parts import credential_renewal
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import signals
+from sidecar.processes.system import signals, state_folder
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.trust_file import load_trust
 from sidecar.telemetry import logs

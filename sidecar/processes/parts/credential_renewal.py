@@ -5,9 +5,12 @@ reports an unusable new file within a minute, not only when a connection is lost
 """
 
 import asyncio
+import ssl
 
 from sidecar import credentials
+from sidecar.config.credential_files import ServerTlsFiles
 from sidecar.credentials import Change
+from sidecar.processes.start_error import StartError
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
@@ -36,3 +39,24 @@ def watch(log: Log) -> None:
 
     credentials.set_listener(log_change)
     loop.call_later(PERIOD_S, read_again)
+
+
+async def renewing_context(files: ServerTlsFiles) -> ssl.SSLContext:
+    """Return TLS settings that give each new connection the newest usable certificate."""
+    certificate = credentials.shared(files)
+    try:
+        first = newest = await certificate.current()
+    except credentials.CredentialError as error:
+        raise StartError(f"spec.tls: {error}") from None
+
+    def use(context: ssl.SSLContext) -> None:
+        nonlocal newest
+        newest = context
+
+    def on_handshake(connection: ssl.SSLObject, _name: str | None, _first: object) -> None:
+        connection.context = newest
+        certificate.reload()  # in a thread; a new certificate is for the connections after this one
+
+    certificate.subscribe(use)
+    first.sni_callback = on_handshake
+    return first
