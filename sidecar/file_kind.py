@@ -33,6 +33,7 @@ class FileKind(Enum):
         "a log store configuration",
         "to check it, run: epochgate config check {}",
     )
+    CONSOLE_CONFIG = "a console configuration", "to check it, run: epochgate config check {}"
     POLICY = "a policy", "to check it, run: epochgate policy check {}"
     ROUTES = "a route table", "to check it, run: epochgate policy check {}"
     PROFILE = "a profile", "to check it, run: epochgate policy check {}"
@@ -74,6 +75,7 @@ BY_NAME = {
     "SidecarConfig": FileKind.SIDECAR_CONFIG,
     "AuthorityConfig": FileKind.AUTHORITY_CONFIG,
     "LogStoreConfig": FileKind.LOG_STORE_CONFIG,
+    "ConsoleConfig": FileKind.CONSOLE_CONFIG,
     "GatePolicy": FileKind.POLICY,
     "RouteTable": FileKind.ROUTES,
     "Profile": FileKind.PROFILE,

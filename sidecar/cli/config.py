@@ -15,8 +15,9 @@ from sidecar.config.check import against_trust, guarantee
 from sidecar.config.json_schema import schema as json_schema
 from sidecar.config.keys import KINDS
 from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import read_any, read_log_store
-from sidecar.config.sections import SidecarConfig
+from sidecar.config.read import Loaded, read_any, read_console, read_log_store
+from sidecar.config.roles.console import ConsoleConfig
+from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
 from sidecar.file_kind import FileKind
 
@@ -64,7 +65,7 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
     if _is_log_store(file):
         _check_log_store(file, strict=strict)
         return
-    loaded = read_any(file, os.environ, files=False, trust=trust_file)
+    loaded = _read(file, trust_file)
     trust = None if trust_file is None else _read_trust(trust_file)
     found = named_files.inspect(loaded)
     errors, warnings = found.errors, [*loaded.warnings, *found.warnings]
@@ -72,7 +73,7 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
         errors += against_trust(loaded.config, trust, None)
     elif found.trust is not None:
         # Read again, to check the file's values against those that it takes from this document.
-        read_any(file, os.environ, files=False, trust=loaded.config.trust_file)
+        _read(file, loaded.config.trust_file)
         warnings += against_trust(loaded.config, found.trust, None)
     if not (offline or errors or found.warnings):
         warnings += named_files.compare_with_peers(loaded.config, found)
@@ -91,6 +92,14 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
     if isinstance(loaded.config, SidecarConfig):
         for name, value in guarantee(loaded.config, trust).items():
             console.print_text(f"  {name} = {value}")
+
+
+def _read(
+    file: Path, trust_file: Path | None = None
+) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig] | Loaded[ConsoleConfig]:
+    if file_kind.recognize(file) is FileKind.CONSOLE_CONFIG:
+        return read_console(file, os.environ, files=False)
+    return read_any(file, os.environ, files=False, trust=trust_file)
 
 
 def _is_log_store(file: Path) -> bool:
@@ -131,11 +140,7 @@ def show(file: Path, output: str) -> None:
     The command also prints where each value was set. Environment variables override the values in
     FILE. Password files are not read.
     """
-    loaded = (
-        read_log_store(file, os.environ)
-        if _is_log_store(file)
-        else read_any(file, os.environ, files=False)
-    )
+    loaded = read_log_store(file, os.environ) if _is_log_store(file) else _read(file)
     _print_problems("warning", loaded.warnings)
     origins = loaded.origins
     if output == "json":

@@ -14,12 +14,15 @@ from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.config.problem import Problem
 from sidecar.config.read import Loaded
+from sidecar.config.roles.console import ConsoleConfig
 from sidecar.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
 from sidecar.file_kind import FileKind
+
+_Config = SidecarConfig | AuthorityConfig | ConsoleConfig
 
 
 @dataclass(slots=True)
@@ -39,14 +42,20 @@ class Findings:
     trust: Trust | None = None
 
 
-def inspect(loaded: Loaded[SidecarConfig] | Loaded[AuthorityConfig]) -> Findings:
+def inspect(
+    loaded: Loaded[SidecarConfig] | Loaded[AuthorityConfig] | Loaded[ConsoleConfig],
+) -> Findings:
     """Return what is missing or unusable on this machine."""
     config = loaded.config
     visit = _Inspection({setting.path: setting.origin for setting in loaded.origins})
     visit.file("trust.file", config.trust_file, visit.read_trust)
-    visit.folder("state.dir", config.state_dir)
+    if config.state_dir is not None:
+        visit.folder("state.dir", config.state_dir)
     for key, server in _servers(config):
         visit.server(key, server)
+    if isinstance(config, ConsoleConfig):
+        visit.console(config)
+        return visit.found
     if isinstance(config, AuthorityConfig):
         visit.file("keys.beat", config.beat_key_file, signer.check_own)
         visit.file("keys.witness", config.witness_key_file, signer.check_own)
@@ -61,12 +70,12 @@ def inspect(loaded: Loaded[SidecarConfig] | Loaded[AuthorityConfig]) -> Findings
     return visit.found
 
 
-def compare_with_peers(config: SidecarConfig | AuthorityConfig, found: Findings) -> list[Problem]:
+def compare_with_peers(config: _Config, found: Findings) -> list[Problem]:
     """Return a warning if the peers that answer have a newer trust document than `trust.file`."""
     pinned = found.trust
     if pinned is None:
         return []
-    addresses = config.peers if isinstance(config, AuthorityConfig) else config.sync.peers
+    addresses = config.sync.peers if isinstance(config, SidecarConfig) else config.peers
     try:
         newest = PeerTarget(pinned, addresses).run(
             lambda peers: peer_objects.find_newest_trust(peers, pinned, clock.now().wall)
@@ -108,7 +117,7 @@ class _Inspection:
         self._add(self.found.warnings, key, f"{path} {why}; the process needs it when it starts")
         return False
 
-    def file(self, key: str, path: Path | None, check: Callable[[Path], None]) -> None:
+    def file(self, key: str, path: Path | None, check: Callable[[Path], object]) -> None:
         if path is not None and self.is_readable(key, path):
             try:
                 check(path)
@@ -126,6 +135,16 @@ class _Inspection:
                 tls.check()
         except ValueError as error:
             self._add(self.found.errors, key, str(error))
+
+    def console(self, config: ConsoleConfig) -> None:
+        if (token := config.token_file) is not None:
+            self.file("auth.tokenFile", token.path, lambda _: token.load())
+        if (tls := config.tls) is not None and self.is_readable("tls.keyFile", tls.key):
+            self.file("tls.certFile", tls.cert, lambda _: tls.load())
+        for folder in config.logs:
+            if not (os.access(folder, os.R_OK | os.X_OK) and folder.is_dir()):
+                why = "is no folder that this user can read; the console finds no records there"
+                self._add(self.found.warnings, "logs", f"{folder} {why}")
 
     def folder(self, key: str, path: Path) -> None:
         nearest = next(one for one in (path, *path.parents) if _exists(one))
@@ -149,8 +168,8 @@ def _exists(path: Path) -> bool:
     return os.access(path, os.F_OK)  # Path.exists raises an error below a folder of another user
 
 
-def _servers(config: SidecarConfig | AuthorityConfig) -> Iterator[tuple[str, PeerAddress | Sink]]:
-    if isinstance(config, AuthorityConfig):
+def _servers(config: _Config) -> Iterator[tuple[str, PeerAddress | Sink]]:
+    if not isinstance(config, SidecarConfig):
         yield from ((f"peers[{i}]", peer) for i, peer in enumerate(config.peers))
     else:
         yield from ((f"sync.peers[{i}]", peer) for i, peer in enumerate(config.sync.peers))

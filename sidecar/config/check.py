@@ -12,6 +12,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from sidecar.config.problem import Problem
+from sidecar.config.roles import console
+from sidecar.config.roles.console import ConsoleConfig
 from sidecar.config.sections import (
     Address,
     AuthorityConfig,
@@ -40,7 +42,12 @@ def within_file(values: Mapping[str, Any], origins: Mapping[str, str]) -> list[P
         origins: Origins by their full path.
     """
     errors = [*_peers(values), *_sync(values), *_sizes(values), *_listen(values)]
-    errors += [*_integrity(values), *_sinks(values), *_witnesses(values)]
+    errors += [
+        *_integrity(values),
+        *_sinks(values),
+        *_witnesses(values),
+        *console.find_errors(values),
+    ]
     return [
         Problem(f"spec.{path}", message, origins.get(f"spec.{path}", ""))
         for path, message in errors
@@ -230,7 +237,7 @@ def _is_ip(host: str) -> bool:
 
 
 def against_trust(
-    config: SidecarConfig | AuthorityConfig, trust: Trust, interval_ms: int | None
+    config: SidecarConfig | AuthorityConfig | ConsoleConfig, trust: Trust, interval_ms: int | None
 ) -> list[Problem]:
     """Return the errors of a configuration that contradict the trust document.
 
@@ -242,6 +249,9 @@ def against_trust(
     """
     if isinstance(config, SidecarConfig):
         errors = _sidecar(config, trust, interval_ms or 0)
+    elif isinstance(config, ConsoleConfig):
+        quorum, peers = trust.body.quorum, config.peers
+        errors = [] if len(peers) == quorum.n else [("peers", _wrong_number(quorum, peers))]
     else:
         errors = _authority(config, trust, interval_ms or config.beat.interval_ms)
     return [Problem(f"spec.{path}", message) for path, message in errors]

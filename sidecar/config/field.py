@@ -15,6 +15,7 @@ LOOPBACK = ("strict", "standard")
 FRESHNESS = ("clock", "nonce", "both")
 FORWARDED_FOR = ("leave", "append", "replace")
 SINK_KINDS = ("redis", "http", "otlp", "otlp-traces", "stdout", "log-store")
+HIDEABLE = ("paths", "headers", "reasons")
 AUTO = "auto"  # value of `workers` that is stored as 0: one worker for each available core
 
 
@@ -39,6 +40,9 @@ class Unit(Enum):
     WITNESSES = "witnesses"
     SINKS = "sinks"
     SINK_KIND = "sink kind"
+    HIDEABLE = "what to hide"
+    HOST = "host name"
+    NETWORK = "address or network"
     COUNT = "count"
     WORKERS = "count or auto"
     DURATION = "_ms"
@@ -53,6 +57,7 @@ WORDS = {
     Unit.FRESHNESS: FRESHNESS,
     Unit.FORWARDED_FOR: FORWARDED_FOR,
     Unit.SINK_KIND: SINK_KINDS,
+    Unit.HIDEABLE: HIDEABLE,
 }
 
 
@@ -69,6 +74,7 @@ class Field:
         default: Value if the key is missing.
         required: Whether the key must be set.
         from_trust: Whether the default is the limit in the trust document.
+        is_list: Whether the value is a list of single values of this type.
     """
 
     path: str
@@ -79,6 +85,7 @@ class Field:
     default: object = None
     required: bool = False
     from_trust: bool = False
+    is_list: bool = False
 
     @property
     def attribute(self) -> str:
@@ -98,6 +105,8 @@ class Field:
         """Return a value as it is written in the file."""
         if self.unit is Unit.FLAG:
             return "true" if value else "false"
+        if self.is_list and self.unit is not Unit.PORTS and isinstance(value, tuple):
+            return f"[{', '.join(map(str, value))}]"
         lists = (Unit.PORTS, Unit.FILES, Unit.WITNESSES, Unit.SINKS)
         if self.unit in lists and isinstance(value, tuple):
             return show_ports(value)

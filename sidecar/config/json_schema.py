@@ -4,6 +4,7 @@ A schema checks single values. Checks between values, and against the signed lim
 when the configuration is read.
 """
 
+from dataclasses import replace
 from typing import Any
 
 from sidecar.config.as_written import spellings
@@ -77,7 +78,7 @@ def _place(spec: dict[str, Any], field: Field) -> None:
 
 def _value(field: Field) -> dict[str, Any]:
     value: dict[str, Any]
-    if field.unit in (Unit.PORTS, *TABLES):
+    if field.is_list or field.unit in TABLES:
         value = _list(field)
     elif field.unit in _PLAIN:
         value = _count(field)
@@ -94,8 +95,7 @@ def _value(field: Field) -> dict[str, Any]:
     value["description"] = _about(field)
     if field.default is not None:
         default = list(field.default) if isinstance(field.default, tuple) else field.default
-        lists = (Unit.PORTS, Unit.FILES, Unit.WITNESSES, Unit.SINKS)
-        as_it_is = field.unit in (*_PLAIN, Unit.FLAG, *lists)
+        as_it_is = field.unit in (*_PLAIN, Unit.FLAG) or isinstance(default, list)
         value["default"] = default if as_it_is else field.show(default)
     return value
 
@@ -106,6 +106,9 @@ def _list(field: Field) -> dict[str, Any]:
         item: dict[str, Any] = {
             "anyOf": [port, {"type": "string", "pattern": _PATTERNS[field.unit]}]
         }
+        return {"type": "array", "maxItems": PORTS_MAX, "items": item}
+    if field.is_list:
+        item = _value(replace(field, is_list=False, default=None))
         return {"type": "array", "maxItems": PORTS_MAX, "items": item}
     keys, least, most = TABLES[field.unit]
     item = _object([key.path for key in keys if key.required], None)

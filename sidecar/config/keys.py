@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from sidecar.config import sections
 from sidecar.config.entry_keys import MEASURED, PEER, SINK, WITNESS
 from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, Field, Unit
+from sidecar.config.roles.console import CONSOLE, CONSOLE_FIELDS
 from sidecar.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
 
 API_VERSION = "epochgate.io/v1alpha1"
@@ -17,7 +18,7 @@ SIDECAR = "SidecarConfig"
 AUTHORITY = "AuthorityConfig"
 
 PEERS_MAX = 15  # the limit of a trust document
-PORTS_MAX = 64  # ports or ranges in one list
+PORTS_MAX = 64  # ports, ranges or other single values in one list
 WITNESSES_MAX = 15  # a checkpoint has at most 16 signatures, one of them by the log itself
 FILES_MAX = 16  # all digests must fit into a report; a folder counts as one file
 WORKERS_MAX = 64
@@ -58,7 +59,7 @@ def _numbers(
 
 
 def _list(path: str, about: str) -> Field:
-    return Field(path, Unit.PORTS, about, default=())
+    return Field(path, Unit.PORTS, about, default=(), is_list=True)
 
 
 NAME = Field("name", Unit.NAME, "Name of this configuration, for people.", default="default")
@@ -378,4 +379,5 @@ KINDS: Mapping[str, tuple[Field, ...]] = {
     SIDECAR: SIDECAR_FIELDS,
     AUTHORITY: AUTHORITY_FIELDS,
     LOG_STORE: LOG_STORE_FIELDS,
+    CONSOLE: CONSOLE_FIELDS,
 }

@@ -26,29 +26,18 @@ from sidecar.config.keys import (
     TABLES,
 )
 from sidecar.config.problem import ConfigError, Problem, suggestion
+from sidecar.config.roles import console
+from sidecar.config.roles.console import CONSOLE, ConsoleConfig
 from sidecar.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
-from sidecar.config.sections import (
-    AuthorityConfig,
-    MeasuredFile,
-    PeerAddress,
-    SidecarConfig,
-    Sink,
-    WitnessAddress,
-)
+from sidecar.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
 from sidecar.config.sources import trust_defaults, variables
 from sidecar.config.yaml_document import Items, Node, Scalar, Table
 
 _DEFAULT = "default"
 SHOWN_MAX = 40  # characters of an invalid value in its error message
 _MAY_HOLD_SECRETS = (Unit.URL, Unit.HTTP, Unit.TEXT)
-_MAKERS: Mapping[Unit, Callable[[Mapping[str, Any]], object]] = {
-    Unit.PEERS: value.peer,
-    Unit.FILES: lambda values: MeasuredFile(**values),
-    Unit.SINKS: value.sink,
-    Unit.WITNESSES: lambda values: WitnessAddress(**values),
-}
 
-C = TypeVar("C", SidecarConfig, AuthorityConfig, LogStoreConfig)
+C = TypeVar("C", SidecarConfig, AuthorityConfig, LogStoreConfig, ConsoleConfig)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +98,13 @@ def read_authority(
 def read_log_store(path: Path, environment: Mapping[str, str]) -> Loaded[LogStoreConfig]:
     """Read a `LogStoreConfig`, but not its token. See `read_sidecar()` for the arguments."""
     return _ConfigReader(path, LOG_STORE, environment, files=False).result(make_config)
+
+
+def read_console(
+    path: Path, environment: Mapping[str, str], *, files: bool = True
+) -> Loaded[ConsoleConfig]:
+    """Read a `ConsoleConfig`, but not its token and certificate. See `read_sidecar()`."""
+    return _ConfigReader(path, CONSOLE, environment, files=files).result(console.make_config)
 
 
 def read_any(
@@ -230,8 +226,8 @@ class _ConfigReader:
                     self._add_origin(field, path, field.default, _DEFAULT)
         elif field.unit in TABLES:
             self.values[field.path] = self._read_tables(field, node, path)
-        elif field.unit is Unit.PORTS:
-            self.values[field.path] = self._read_ports(field, node, path)
+        elif field.is_list:
+            self.values[field.path] = self._read_list(field, node, path)
         else:
             read = self._read_scalar(field, node, path)
             if read is not None:
@@ -252,18 +248,20 @@ class _ConfigReader:
             self.problems.append(Problem(path, f"{error}{shown}", node.origin))
             return None
 
-    def _read_ports(self, field: Field, node: Node, path: str) -> tuple[object, ...]:
+    def _read_list(self, field: Field, node: Node, path: str) -> tuple[object, ...]:
         if not isinstance(node, Items) or len(node.items) > PORTS_MAX:
-            message = f"must be a list of at most {PORTS_MAX} ports or ranges, such as [8000]"
+            is_ports = field.unit is Unit.PORTS
+            what = "ports or ranges, such as [8000]" if is_ports else "values, such as [a, b]"
+            message = f"must be a list of at most {PORTS_MAX} {what}"
             self.problems.append(Problem(path, message, node.origin))
             return ()
         read = [
             self._read_scalar(field, item, f"{path}[{index}]")
             for index, item in enumerate(node.items)
         ]
-        ports = tuple(item for item in read if item is not None)
-        self._add_origin(field, path, ports, node.origin)
-        return ports
+        valid = tuple(item for item in read if item is not None)
+        self._add_origin(field, path, valid, node.origin)
+        return valid
 
     def _read_tables(self, field: Field, node: Node, path: str) -> tuple[object, ...] | None:
         _, least, most = TABLES[field.unit]
@@ -299,7 +297,7 @@ class _ConfigReader:
         if len(self.problems) > before:
             return None
         try:
-            made = _MAKERS[field.unit](values)
+            made = value.MAKERS[field.unit](values)
             if self.files and isinstance(made, PeerAddress | Sink):
                 made = value.check_files(made)
         except ValueError as error:

@@ -4,6 +4,7 @@ Each parser returns the value, or raises ValueError with a description of valid 
 repeats a text that could contain a password.
 """
 
+import ipaddress
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -57,6 +58,21 @@ def address(text: str) -> Address:
     if not colon or known is None or not _PORT.fullmatch(port) or int(port) > 65_535:  # noqa: PLR2004
         raise ValueError('must be "host:port" with a port up to 65535, IPv6 as "[::1]:port"')
     return Address(bare if bare is not None else host, int(port))
+
+
+def host_name(text: str) -> str:
+    """Parse a name such as `console.example.com`, and return it in lower case."""
+    if not _HOST.fullmatch(text):
+        raise ValueError("must be a host name without scheme and port, such as console.example.com")
+    return text.lower()
+
+
+def network(text: str) -> ipaddress.IPv4Network | ipaddress.IPv6Network:
+    """Parse an IP address, or a network such as `10.1.0.0/16`."""
+    try:
+        return ipaddress.ip_network(text)
+    except ValueError:
+        raise ValueError("must be an IP address, or a network such as 10.1.0.0/16") from None
 
 
 def listening(text: str, folder: Path) -> Address | UnixAddress:

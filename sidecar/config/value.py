@@ -12,7 +12,7 @@ from typing import Any
 from sidecar.config import units
 from sidecar.config.as_written import spellings
 from sidecar.config.field import AUTO, WORDS, Field, Unit
-from sidecar.config.sections import SINK_TIMEOUT_MS, PeerAddress, Sink
+from sidecar.config.sections import SINK_TIMEOUT_MS, MeasuredFile, PeerAddress, Sink, WitnessAddress
 
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
 _PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")
@@ -32,6 +32,8 @@ _READERS: Mapping[Unit, Callable[[str], object]] = {
     Unit.PORTS: units.port_range,
     Unit.URL: units.peer_url,
     Unit.HTTP: units.witness_url,
+    Unit.HOST: units.host_name,
+    Unit.NETWORK: units.network,
 }
 _NUMBERS = {
     Unit.DURATION: units.duration,
@@ -177,3 +179,12 @@ def _sink_url(kind: str, url: str | None) -> tuple[str | None, bool]:
         return None, units.http_url(url)
     except ValueError as error:
         raise ValueError(f"url {error}") from None
+
+
+# What makes an entry of a list from the values of its keys.
+MAKERS: Mapping[Unit, Callable[[Mapping[str, Any]], object]] = {
+    Unit.PEERS: peer,
+    Unit.FILES: lambda values: MeasuredFile(**values),
+    Unit.SINKS: sink,
+    Unit.WITNESSES: lambda values: WitnessAddress(**values),
+}

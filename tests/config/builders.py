@@ -33,6 +33,20 @@ spec:
   retention: 720h
 """
 
+CONSOLE = """\
+apiVersion: epochgate.io/v1alpha1
+kind: ConsoleConfig
+spec:
+  trust: {file: trust.json}
+  peers:
+    - {id: r1, url: "redis://127.0.0.1:6379"}
+    - {id: r2, url: "redis://127.0.0.1:6380"}
+    - {id: r3, url: "redis://127.0.0.1:6381"}
+  authorities: ["http://127.0.0.1:17013"]
+  logs: [copies]
+  hide: [paths, reasons]
+"""
+
 AUTHORITY = """\
 apiVersion: epochgate.io/v1alpha1
 kind: AuthorityConfig

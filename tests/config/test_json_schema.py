@@ -10,11 +10,17 @@ from sidecar.config.json_schema import schema
 from sidecar.config.keys import AUTHORITY, KINDS, SIDECAR
 from sidecar.config.problem import ConfigError
 from sidecar.config.read import read_any
+from sidecar.config.roles.console import CONSOLE
 from sidecar.config.roles.log_store import LOG_STORE
 from sidecar.config.sections import SidecarConfig
 from tests.config import builders
 
-TEXTS = {SIDECAR: builders.SIDECAR, AUTHORITY: builders.AUTHORITY, LOG_STORE: builders.LOG_STORE}
+TEXTS = {
+    SIDECAR: builders.SIDECAR,
+    AUTHORITY: builders.AUTHORITY,
+    LOG_STORE: builders.LOG_STORE,
+    CONSOLE: builders.CONSOLE,
+}
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -12,7 +12,7 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 
 from sidecar.config import yaml_document
-from sidecar.config.field import Field, Unit
+from sidecar.config.field import Field
 from sidecar.config.keys import TABLES
 from sidecar.config.problem import ConfigError, Problem, suggestion
 from sidecar.config.yaml_document import Items, Node, Scalar
@@ -30,7 +30,7 @@ def read(
     known = {field.variable: field for field in fields}
     nodes: dict[str, Node] = {}
     for name, text in sorted(environment.items()):
-        if name in known and known[name].unit in (Unit.PORTS, *TABLES):
+        if name in known and (known[name].is_list or known[name].unit in TABLES):
             nodes[known[name].path] = _parse_list(name, text, problems)
         elif name in known:
             # A Secret or an environment file with CRLF leaves its line end in the value.
