@@ -44,6 +44,8 @@ def run(role: str, config: Path, exit_delay_s: int) -> None:
     authority signs the beats (heartbeats) from which sidecars get their leases. `epochgate init`
     writes the configuration files for both. `epochgate up` runs a whole gate in one command.
 
+    The console serves read-only web pages about the fleet, at http://127.0.0.1:17020 by default.
+
     The Helm chart runs the other roles. The log store keeps copies of audit logs, and the injector
     is the webhook that adds the gate to pods. Injected pods also run `epochgate run agent`, which
     answers the probes of the kubelet and takes no options.

@@ -35,7 +35,7 @@ EXIT_OK = 0
 EXIT_UNAVAILABLE = 69
 EXIT_CONFIGURATION = 78
 
-ROLES = ("authority", "injector", "log-store", "sidecar")
+ROLES = ("authority", "console", "injector", "log-store", "sidecar")
 
 
 def _entry_point(role: str) -> Callable[[Path], Coroutine[None, None, None]]:

@@ -56,6 +56,7 @@ AUDIT_UNCOMPARED = "audit_uncompared"
 CONNECTIONS_LOWERED = "connections_lowered"
 SINK = "sink"
 LOG_STORE = "log_store"
+CONSOLE = "console"
 SIGNAL = "signal"
 CREDENTIALS_READ = "credentials_read"
 CREDENTIALS_KEPT = "credentials_kept"
@@ -85,7 +86,7 @@ EVENTS: Mapping[str, Event] = {
     ),
     STATUS_LISTENING: Event(_INFO, "The status port accepts connections."),
     PUBLIC_LISTENING: Event(
-        _INFO, "The public port of an authority or a log store accepts connections."
+        _INFO, "The public port of an authority, a log store or a console accepts connections."
     ),
     LISTENING: Event(_INFO, "The process accepts requests."),
     GATE_STATE: Event(
@@ -173,6 +174,11 @@ EVENTS: Mapping[str, Event] = {
         ("info", "warning"),
         "A log store has got a new log, has deleted old records, has refused a request, or has set "
         "a log aside. Refusals are logged once a minute for each `reason`.",
+    ),
+    CONSOLE: Event(
+        ("info", "warning"),
+        "The console has started (`url`), or has refused a request. Refusals are logged once a "
+        "minute for each `reason`.",
     ),
     CREDENTIALS_READ: Event(
         _INFO,

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from sidecar.console.server.answers import ApiError, encode
 
 WAIT_MAX_S = 20.0  # for the first value of a topic
+QUIET_S = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +86,11 @@ class Events:
                 return feed.value
         raise ApiError(503, f"The console could not calculate {name}. Its log may say why.")
 
-    async def follow(self, names: Sequence[str]) -> AsyncGenerator[tuple[str, bytes], None]:
-        """Yield name and value of each topic at once and after each change, until `close`."""
+    async def follow(self, names: Sequence[str]) -> AsyncGenerator[tuple[str, bytes] | None, None]:
+        """Yield name and value of each topic at once and after each change, until `close`.
+
+        After each `QUIET_S` without a change, None is yielded.
+        """
         feeds = [self._feeds[name] for name in names]
         sent: dict[str, bytes] = {}
         with self._listening(feeds) as news:
@@ -96,7 +100,8 @@ class Events:
                     if feed.value is not None and feed.value is not sent.get(name):
                         sent[name] = feed.value
                         yield name, feed.value
-                await news.wait()
+                if not await _is_set_within(news, QUIET_S):
+                    yield None
 
     def close(self) -> None:
         """End all listeners."""
@@ -132,9 +137,7 @@ class Events:
                 continue
             feed.due.clear()
             await self._calculate(feed)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(feed.topic.period_s):
-                    await feed.due.wait()
+            await _is_set_within(feed.due, feed.topic.period_s)
 
     async def _calculate(self, feed: _Feed) -> None:
         try:
@@ -146,6 +149,13 @@ class Events:
         if value != feed.value:
             feed.value = value
             _wake(feed)
+
+
+async def _is_set_within(event: asyncio.Event, seconds: float) -> bool:
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    return event.is_set()
 
 
 def _wake(feed: _Feed) -> None:

@@ -1,5 +1,6 @@
 """Opens the status port of a process, and the public port of an authority."""
 
+import ssl
 from collections.abc import Mapping
 from dataclasses import replace
 
@@ -39,6 +40,8 @@ async def listen(
     log: Log,
     port: str = "status",
     pod_addresses: tuple[str, ...] = (),
+    *,
+    tls: ssl.SSLContext | None = None,
 ) -> web.AppRunner:
     """Open a port in the same way as the inbound port, and log its address.
 
@@ -48,13 +51,14 @@ async def listen(
         log: Gets the actual address.
         port: Name of the port under spec.listen.
         pod_addresses: Further addresses at which the same port is opened.
+        tls: The TLS settings, if the port uses TLS.
 
     Raises:
         StartError: the port cannot be opened.
     """
     settings = Proxy(inbound=address, pod_addresses=pod_addresses, pod_ports=(address.port,))
     try:
-        runner = await http_server.serve(app, open_sockets(settings))
+        runner = await http_server.serve(app, open_sockets(settings), tls)
     except OSError as error:
         raise StartError(
             f"{port} port: {address}: {system_message(error)}; change spec.listen.{port}"

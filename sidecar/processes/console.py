@@ -1,0 +1,72 @@
+"""Runs the web console. It reads peers, authorities and audit logs, and changes none of them."""
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from sidecar import __version__, clock, credentials
+from sidecar.config import check, read
+from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.roles.console import ConsoleConfig
+from sidecar.console.application import Console
+from sidecar.console.server import context
+from sidecar.processes.parts.credential_renewal import renewing_context
+from sidecar.processes.parts.ports import listen
+from sidecar.processes.start import finish_start
+from sidecar.processes.system import state_folder
+from sidecar.processes.trust_file import load_trust
+from sidecar.telemetry import logs
+
+
+async def run_console(path: Path) -> None:
+    """Run one console until SIGTERM.
+
+    Args:
+        path: Path of the configuration.
+
+    Raises:
+        ConfigError, StartError: the process cannot start.
+    """
+    loaded = read.read_console(path, os.environ)
+    config = loaded.config
+    trust = load_trust(config.trust_file)
+    if problems := check.against_trust(config, trust, None):
+        raise ConfigError(problems)
+    token = await _renewing_token(config)
+    tls = None if config.tls is None else await renewing_context(config.tls)
+    if config.state_dir is not None:
+        state_folder.prepare(config.state_dir)
+    log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
+    log.info(logs.STARTED, version=__version__, role="console", domain=trust.domain)
+    for problem in loaded.warnings:
+        log.warning(logs.SETTING_IGNORED, problem=str(problem))
+    console = Console(context.create(config, trust, clock.now, log), token)
+    shutdown = finish_start(log)
+    runner = await listen(console.app, config.public, log, "public", tls=tls)
+    try:
+        address = replace(config.public, port=runner.addresses[0][1])
+        log.info(logs.CONSOLE, url=f"{'https' if tls else 'http'}://{address}")
+        assert runner.server is not None
+        async with asyncio.TaskGroup() as tasks:
+            running = tasks.create_task(console.run(runner.server))
+            await shutdown.requested.wait()
+            running.cancel()
+    finally:
+        await runner.cleanup()
+    log.info(logs.STOPPED)
+
+
+async def _renewing_token(config: ConsoleConfig) -> Callable[[], str | None]:
+    """Return a function that returns the newest usable content of `auth.tokenFile`."""
+    if config.token_file is None:
+        return lambda: None
+    credential = credentials.shared(config.token_file)
+    try:
+        newest = {credential: await credential.current()}  # the key keeps the credential alive
+    except credentials.CredentialError as error:
+        raise ConfigError([Problem("spec.auth.tokenFile", str(error), "")]) from None
+    credential.subscribe(lambda text: newest.update({credential: text}))
+    return lambda: newest[credential]
