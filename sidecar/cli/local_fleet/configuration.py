@@ -92,6 +92,20 @@ def sidecar_spec(
     return merge(spec, changes or {})
 
 
+def console_spec(
+    name: str, peers: Sequence[Spec], authorities: Sequence[str], logs: Sequence[str]
+) -> dict[str, Any]:
+    """Return the `spec` of a console on a free port; `name` is that of its state folder."""
+    return {
+        "trust": {"file": "trust/trust.json"},
+        "state": {"dir": name},
+        "listen": {"public": f"{HOST}:0"},
+        "peers": list(peers),
+        "authorities": list(authorities),
+        "logs": list(logs),
+    }
+
+
 def merge(spec: Spec, changes: Spec) -> dict[str, Any]:
     """Return `spec` with the values of `changes`; sections are merged, other values replaced."""
     merged = dict(spec)

@@ -16,6 +16,7 @@ from sidecar.cli.local_fleet.configuration import Spec, Timing
 from sidecar.cli.local_fleet.peer import Peer
 from sidecar.cli.local_fleet.processes import HOST, Process, epochgate
 from sidecar.cli.local_fleet.sidecar import Sidecar
+from sidecar.cli.local_fleet.web_console import WebConsole
 from sidecar.cli.output.console import CliError
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
@@ -54,6 +55,7 @@ class Fleet:
 
     Attributes:
         sidecars: What `add_sidecar` added.
+        consoles: What `add_console` added.
         public_url: URL where the authority publishes its governance log.
         received: File to which the upstream appends the decision ID of each request.
     """
@@ -63,6 +65,7 @@ class Fleet:
         *ports, public = processes.free_ports(4)
         self.peers = [Peer(number, port, folder) for number, port in enumerate(ports, start=1)]
         self.sidecars: list[Sidecar] = []
+        self.consoles: list[WebConsole] = []
         self.public_url = f"http://{HOST}:{public}"
         self.received = folder / "upstream-seen.txt"
         self.upstream = Process(
@@ -79,7 +82,7 @@ class Fleet:
     @property
     def processes(self) -> Sequence[Process]:
         """All processes in start order."""
-        return (*self.peers, self.upstream, self.authority, *self.sidecars)
+        return (*self.peers, self.upstream, self.authority, *self.sidecars, *self.consoles)
 
     def add_sidecar(
         self, name: str, changes: Spec | None = None, program: Sequence[str | Path] = ()
@@ -96,6 +99,20 @@ class Fleet:
         sidecar = Sidecar(name, self.folder, spec, program)
         self.sidecars.append(sidecar)
         return sidecar
+
+    def add_console(self, changes: Spec | None = None, name: str = "console") -> WebConsole:
+        """Add a console for the logs of the sidecars so far. The caller starts it after `prepare`.
+
+        Args:
+            changes: Values to add to its configuration, or to replace.
+            name: Name of its configuration file, its state folder and its log.
+        """
+        entries = [peer.entry for peer in self.peers]
+        logs = [f"{sidecar.name}/audit" for sidecar in self.sidecars]
+        spec = configuration.console_spec(name, entries, [self.public_url], logs)
+        console = WebConsole(name, self.folder, configuration.merge(spec, changes or {}))
+        self.consoles.append(console)
+        return console
 
     def prepare(self, *trust_options: str, keys: Sequence[str] = ("beat", "log")) -> None:
         """Create the keys, and write all configurations and two policies.

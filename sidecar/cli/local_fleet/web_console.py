@@ -1,0 +1,49 @@
+"""Run a web console on this machine."""
+
+from pathlib import Path
+
+from sidecar.cli.local_fleet import configuration
+from sidecar.cli.local_fleet.configuration import Spec
+from sidecar.cli.local_fleet.processes import Process, epochgate
+from sidecar.config.roles.console import CONSOLE
+from sidecar.telemetry import logs
+
+
+class WebConsole(Process):
+    """A console with a configuration file of its own.
+
+    Args:
+        name: Name of the configuration file and the log.
+        folder: Folder of the fleet.
+        spec: The `spec` of the configuration.
+
+    Attributes:
+        file: The configuration file.
+        spec: What `start` writes into that file.
+        url: URL of the console, without a slash at the end. If the configuration leaves the port
+            open, it is known once the console listens.
+    """
+
+    def __init__(self, name: str, folder: Path, spec: Spec) -> None:
+        self.file, self.spec = folder / f"{name}.yaml", spec
+        command = epochgate("run", "console", "--config", self.file)
+        super().__init__(name, command, folder / f"{name}.log")
+        self.url = f"http://{spec['listen']['public']}"
+
+    def start(self) -> None:
+        """Write the configuration and start the process."""
+        configuration.write(self.file, CONSOLE, self.name, self.spec)
+        super().start()
+
+    def wait_until_listening(self) -> None:
+        """Wait until browsers can connect. A later start uses the same port."""
+        self.wait_for("its port", self._is_listening)
+
+    def _is_listening(self) -> bool:
+        for fact in self.facts():
+            if fact.get("event") == logs.CONSOLE and "url" in fact:
+                self.url = str(fact["url"])
+                listen = {"public": self.url.partition("://")[2]}
+                self.spec = configuration.merge(self.spec, {"listen": listen})
+                return True
+        return False
