@@ -16,6 +16,7 @@ Until `watch` is called, the handlers in `sidecar/__main__.py` apply.
 """
 
 import asyncio
+import contextlib
 import signal
 from collections.abc import Awaitable
 
@@ -125,5 +126,7 @@ def ignore_interrupts() -> None:
 
     A loop that closes restores Python's handler, which would end the process with a traceback.
     """
-    asyncio.get_running_loop().remove_signal_handler(signal.SIGINT)
-    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    while signal.getsignal(signal.SIGINT) is not signal.SIG_IGN:
+        with contextlib.suppress(KeyboardInterrupt):  # Python's handler applies between these lines
+            asyncio.get_running_loop().remove_signal_handler(signal.SIGINT)
+            signal.signal(signal.SIGINT, signal.SIG_IGN)

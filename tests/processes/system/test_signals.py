@@ -206,6 +206,24 @@ async def test_a_second_request_ends_the_current_wait_and_all_later_ones(
     assert not shutdown.request(repeatable=True)
 
 
+async def test_ctrl_c_while_its_handler_is_removed_is_ignored(monkeypatch):
+    loop, before = asyncio.get_running_loop(), signal.getsignal(signal.SIGINT)
+    remove = loop.remove_signal_handler
+
+    def remove_and_interrupt(number):
+        if remove(number):
+            signal.raise_signal(number)
+
+    loop.add_signal_handler(signal.SIGINT, print)
+    monkeypatch.setattr(loop, "remove_signal_handler", remove_and_interrupt)
+    try:
+        signals.ignore_interrupts()
+    except KeyboardInterrupt:
+        pytest.fail("the process would have ended with a traceback")
+    finally:
+        assert signal.signal(signal.SIGINT, before) is signal.SIG_IGN
+
+
 async def test_results_and_errors_of_the_work_reach_the_caller() -> None:
     async def late() -> None:
         raise TimeoutError
