@@ -56,11 +56,6 @@ spec:
             .map(get, '0 ' + get.?path.orValue('/')
               + get.?httpHeaders.orValue([]).map(h, '\n ' + h.name + ': ' + h.value).join(''))
         ).join('\n')).filter(text, text != '').join('\n').replace('$', '$$')
-    - name: istioProbes
-      expression: >-
-        (variables.initContainers + object.spec.containers).filter(c, c.name == 'istio-proxy').map(c,
-          c.?env.orValue([]).filter(e, e.name == 'ISTIO_KUBE_APP_PROBERS').map(e, e.?value.orValue('')).join('')
-        ).join('')
     - name: delay
       expression: >-
         [600, ([5] + variables.workloads
@@ -99,6 +94,63 @@ spec:
             && c.securityContext.runAsUser != {"istio-proxy":1337,"linkerd-proxy":2102}[c.name])
           ? "The gate recognises the proxy of a service mesh by its user, which must be 1337 for Istio and 2102 for Linkerd, so Istio's interceptionMode TPROXY is not possible either. Use the defaults of the mesh, or give the namespace the label epochgate.io/mode=port."
         : ''
+    - name: istioLists
+      expression: >-
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.name == 'istio-proxy'
+            && c.?env.orValue([]).exists(e, e.name == 'ISTIO_KUBE_APP_PROBERS' && e.?value.orValue('') != ''),
+          c.env.transformList(j, e, e.name == 'ISTIO_KUBE_APP_PROBERS',
+            {'at': '/spec/initContainers/' + string(i) + '/env/' + string(j), 'text': string(e.?value.orValue(''))})[0]) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.name == 'istio-proxy'
+            && c.?env.orValue([]).exists(e, e.name == 'ISTIO_KUBE_APP_PROBERS' && e.?value.orValue('') != ''),
+          c.env.transformList(j, e, e.name == 'ISTIO_KUBE_APP_PROBERS',
+            {'at': '/spec/containers/' + string(i) + '/env/' + string(j), 'text': string(e.?value.orValue(''))})[0]) +
+        []
+    - name: istioHandlers
+      expression: >-
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.?startupProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/initContainers/' + string(i) + '/startupProbe', 'path': string(c.startupProbe.httpGet.path)}) +
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.?livenessProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/initContainers/' + string(i) + '/livenessProbe', 'path': string(c.livenessProbe.httpGet.path)}) +
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.?readinessProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/initContainers/' + string(i) + '/readinessProbe', 'path': string(c.readinessProbe.httpGet.path)}) +
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.?lifecycle.?postStart.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/initContainers/' + string(i) + '/lifecycle/postStart', 'path': string(c.lifecycle.postStart.httpGet.path)}) +
+        object.spec.?initContainers.orValue([]).transformList(i, c,
+          c.?lifecycle.?preStop.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/initContainers/' + string(i) + '/lifecycle/preStop', 'path': string(c.lifecycle.preStop.httpGet.path)}) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.?startupProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/containers/' + string(i) + '/startupProbe', 'path': string(c.startupProbe.httpGet.path)}) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.?livenessProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/containers/' + string(i) + '/livenessProbe', 'path': string(c.livenessProbe.httpGet.path)}) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.?readinessProbe.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/containers/' + string(i) + '/readinessProbe', 'path': string(c.readinessProbe.httpGet.path)}) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.?lifecycle.?postStart.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/containers/' + string(i) + '/lifecycle/postStart', 'path': string(c.lifecycle.postStart.httpGet.path)}) +
+        object.spec.?containers.orValue([]).transformList(i, c,
+          c.?lifecycle.?preStop.?httpGet.?path.orValue('').matches('^/app-(health|lifecycle)/[a-z0-9-]+/[a-z]+$'),
+          {'at': '/spec/containers/' + string(i) + '/lifecycle/preStop', 'path': string(c.lifecycle.preStop.httpGet.path)}) +
+        []
+    - name: istioOriginals
+      expression: >-
+        variables.istioHandlers.map(h, {'at': h.at, 'entry': variables.istioLists[0].text
+          .find('"' + h.path + r'":\{"(httpGet|tcpSocket|grpc)":\{("[^"]*"|[^"{}])*')}
+        ).filter(h, h.entry.matches('"port":[0-9]{1,5}(,|$)')).map(h, {
+          'at': h.at, 'field': h.entry.find(r'\{"[a-zA-Z]+').substring(2),
+          'port': h.entry.find('"port":[0-9]+').find('[0-9]+'),
+          'scheme': h.entry.contains('"scheme":"HTTPS"') ? 'HTTPS' : 'HTTP',
+          'text': h.entry.find('"(path|service)":"[^"]*').find('[^"]*$')
+            .replace('\\u0026', '&').replace('\\u003c', '<').replace('\\u003e', '>')}
+        ).filter(h, !h.text.contains('\\'))
     - name: mainIndexes
       expression: >-
         object.spec.containers.transformList(i, c, !(c.name in ["epochgate-intercept","epochgate","epochgate-agent","istio-proxy","linkerd-proxy"]), i)
@@ -167,9 +219,27 @@ spec:
     - name: earlier
       expression: >-
         variables.initContainers.filter(c, c.name in ["epochgate-intercept","epochgate","epochgate-agent"] && c.?image.orValue('') == "__IMAGE__")
-  # Both mutations leave a pod alone that cannot be gated. The validating policy then refuses it.
+  # All mutations leave a pod alone that cannot be gated. The validating policy then refuses it.
   # They use JSON patches, because an ApplyConfiguration can set neither args nor capabilities.
   mutations:
+    # Probes and hooks that Istio has rewritten are restored.
+    - patchType: JSONPatch
+      jsonPatch:
+        expression: |
+          variables.refusal != '' || size(variables.istioLists) == 0 ? [] :
+          variables.istioOriginals.filter(h, h.field == 'httpGet').map(h,
+            JSONPatch{op: 'add', path: h.at + '/httpGet/path', value: h.text}) +
+          variables.istioOriginals.filter(h, h.field == 'httpGet').map(h,
+            JSONPatch{op: 'add', path: h.at + '/httpGet/port', value: int(h.port)}) +
+          variables.istioOriginals.filter(h, h.field == 'httpGet').map(h,
+            JSONPatch{op: 'add', path: h.at + '/httpGet/scheme', value: h.scheme}) +
+          variables.istioOriginals.filter(h, h.field != 'httpGet').map(h, JSONPatch{op: 'remove', path: h.at + '/httpGet'}) +
+          variables.istioOriginals.filter(h, h.field == 'tcpSocket').map(h,
+            JSONPatch{op: 'add', path: h.at + '/tcpSocket', value: {'port': int(h.port)}}) +
+          variables.istioOriginals.filter(h, h.field == 'grpc').map(h,
+            JSONPatch{op: 'add', path: h.at + '/grpc', value: {'port': dyn(int(h.port)), 'service': dyn(h.text)}}) +
+          (size(variables.istioOriginals) == 0 || size(variables.istioOriginals) < size(variables.istioHandlers) ? []
+            : [JSONPatch{op: 'remove', path: variables.istioLists[0].at}])
     # Probes and preStop hooks go to the agent.
     - patchType: JSONPatch
       jsonPatch:
@@ -213,7 +283,7 @@ spec:
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"emptyDir": dyn({"sizeLimit": dyn("1Mi")}), "name": dyn("epochgate-no-token")}},
             JSONPatch{op: 'add', path: '/spec/terminationGracePeriodSeconds', value: variables.gracePeriod}
           ] +
-          ([JSONPatch{op: 'add', path: '/spec/initContainers/0', value: {"args": dyn([dyn("agent")]), "env": dyn([dyn({"name": dyn("EPOCHGATE_POD_MODE"), "value": dyn(variables.mode)}), dyn({"name": dyn("EPOCHGATE_POD_PORTS"), "value": dyn(variables.ports)}), dyn({"name": dyn("EPOCHGATE_POD_EXCLUDE"), "value": dyn(variables.exclude)}), dyn({"name": dyn("EPOCHGATE_POD_ADDRESSES"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("status.podIPs")})})}), dyn({"name": dyn("EPOCHGATE_AGENT_PROBES"), "value": dyn(variables.probes)}), dyn({"name": dyn("EPOCHGATE_AGENT_ISTIO_PROBES"), "value": dyn(variables.istioProbes)})]), "image": dyn("__IMAGE__"), "imagePullPolicy": dyn("IfNotPresent"), "lifecycle": dyn({"preStop": dyn({"exec": dyn({"command": dyn([dyn("sh"), dyn("-c"), dyn("kill -USR1 1")])})})}), "name": dyn("epochgate-agent"), "resources": dyn({"limits": dyn({"cpu": dyn("1"), "memory": dyn("64Mi")}), "requests": dyn({"cpu": dyn("10m"), "memory": dyn("24Mi")})}), "restartPolicy": dyn("Always"), "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(17117), "runAsNonRoot": dyn(true), "runAsUser": dyn(17117), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}), "startupProbe": dyn({"failureThreshold": dyn(120), "httpGet": dyn({"path": dyn("/started"), "port": dyn(17014)}), "periodSeconds": dyn(1)}), "terminationMessagePolicy": dyn("FallbackToLogsOnError"), "volumeMounts": dyn([dyn({"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("epochgate-no-token"), "readOnly": dyn(true)})])}}] +
+          ([JSONPatch{op: 'add', path: '/spec/initContainers/0', value: {"args": dyn([dyn("agent")]), "env": dyn([dyn({"name": dyn("EPOCHGATE_POD_MODE"), "value": dyn(variables.mode)}), dyn({"name": dyn("EPOCHGATE_POD_PORTS"), "value": dyn(variables.ports)}), dyn({"name": dyn("EPOCHGATE_POD_EXCLUDE"), "value": dyn(variables.exclude)}), dyn({"name": dyn("EPOCHGATE_POD_ADDRESSES"), "valueFrom": dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("status.podIPs")})})}), dyn({"name": dyn("EPOCHGATE_AGENT_PROBES"), "value": dyn(variables.probes)})]), "image": dyn("__IMAGE__"), "imagePullPolicy": dyn("IfNotPresent"), "lifecycle": dyn({"preStop": dyn({"exec": dyn({"command": dyn([dyn("sh"), dyn("-c"), dyn("kill -USR1 1")])})})}), "name": dyn("epochgate-agent"), "resources": dyn({"limits": dyn({"cpu": dyn("1"), "memory": dyn("64Mi")}), "requests": dyn({"cpu": dyn("10m"), "memory": dyn("24Mi")})}), "restartPolicy": dyn("Always"), "securityContext": dyn({"allowPrivilegeEscalation": dyn(false), "capabilities": dyn({"drop": dyn([dyn("ALL")])}), "readOnlyRootFilesystem": dyn(true), "runAsGroup": dyn(17117), "runAsNonRoot": dyn(true), "runAsUser": dyn(17117), "seccompProfile": dyn({"type": dyn("RuntimeDefault")})}), "startupProbe": dyn({"failureThreshold": dyn(120), "httpGet": dyn({"path": dyn("/started"), "port": dyn(17014)}), "periodSeconds": dyn(1)}), "terminationMessagePolicy": dyn("FallbackToLogsOnError"), "volumeMounts": dyn([dyn({"mountPath": dyn("/var/run/secrets/kubernetes.io/serviceaccount"), "name": dyn("epochgate-no-token"), "readOnly": dyn(true)})])}}] +
             variables.earlier.filter(c, c.name == 'epochgate-agent' && c.?resources.?limits[?'ephemeral-storage'].hasValue()).map(c,
               JSONPatch{op: 'add', path: '/spec/initContainers/0/resources/limits/ephemeral-storage', value: c.resources.limits['ephemeral-storage']}) +
             variables.earlier.filter(c, c.name == 'epochgate-agent' && c.?resources.?requests[?'ephemeral-storage'].hasValue()).map(c,

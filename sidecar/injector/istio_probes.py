@@ -47,7 +47,7 @@ def restore(containers: list[Object]) -> None:
             _restore(handler, originals.get(handler["httpGet"]["path"], _Original()))
             for handler in _rewritten(containers)
         ]
-        if all(restored):
+        if restored and all(restored):  # a second injection finds none of them
             proxy["env"] = [one for one in variables if one["name"] != _VARIABLE]
 
 

@@ -22,6 +22,7 @@ def test_the_agent_gets_the_original_probes_and_hooks():
 def test_istio_keeps_its_list_if_a_probe_cannot_be_restored():
     made = inject(meshed("istio", UNREADABLE_FOR_ISTIO), "redirect", TEMPLATE)
     assert variable(made, "istio-proxy", LIST)
+    assert inject(made, "redirect", TEMPLATE) == made
     assert variable(made, "epochgate-agent", "PROBES").splitlines()[:2] == [
         "1 /probe/model/liveness/http/8000/live",
         "1 /probe/model/readiness/http/15020/app-health/model/readyz",

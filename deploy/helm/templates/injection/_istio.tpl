@@ -49,6 +49,6 @@ variables.istioOriginals.filter(h, h.field == 'tcpSocket').map(h,
   JSONPatch{op: 'add', path: h.at + '/tcpSocket', value: {'port': int(h.port)}}) +
 variables.istioOriginals.filter(h, h.field == 'grpc').map(h,
   JSONPatch{op: 'add', path: h.at + '/grpc', value: {'port': dyn(int(h.port)), 'service': dyn(h.text)}}) +
-(size(variables.istioOriginals) < size(variables.istioHandlers) ? []
+(size(variables.istioOriginals) == 0 || size(variables.istioOriginals) < size(variables.istioHandlers) ? []
   : [JSONPatch{op: 'remove', path: variables.istioLists[0].at}])
 {{- end }}
