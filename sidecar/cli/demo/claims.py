@@ -16,7 +16,7 @@ import aiohttp
 
 from sidecar import clock
 from sidecar.cli.demo.client import Client, Stream
-from sidecar.cli.demo.fleet import TIMING, DemoFleet
+from sidecar.cli.demo.fleet import TIMING, DemoFleet, clear, halt
 from sidecar.cli.local_fleet.processes import paused
 from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS, Now
@@ -163,7 +163,7 @@ class Claims:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._client.stream(10_000, stream))
             await stream.first.wait()
-            self._halt_id = await asyncio.to_thread(self._fleet.halt, "demo")
+            self._halt_id = await asyncio.to_thread(halt, self._fleet, "demo")
         assert stream.ended is not None
         expect(not stream.done and stream.words, "the stream was not cut")
         expect(
@@ -179,13 +179,13 @@ class Claims:
     async def clear(self) -> tuple[str, str]:
         """Clear the halt: one resume key is refused, two suffice."""
         try:
-            await asyncio.to_thread(self._fleet.clear, self._halt_id, 1)
+            await asyncio.to_thread(clear, self._fleet, self._halt_id, 1)
         except CliError as error:
             expect(error.message, "one key was refused without a message")
         else:
             raise BrokenError("one key of two was enough")
         expect((await self._client.ask()).reason == "EG901", "not halted any more")
-        await asyncio.to_thread(self._fleet.clear, self._halt_id, 2)
+        await asyncio.to_thread(clear, self._fleet, self._halt_id, 2)
         expect(await self._client.until(OK, RECOVER_S), "still halted")
         return "1 key refused, 2 keys: running again", "2 of 3 keys"
 

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import json
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 
 import aiohttp
@@ -24,6 +24,7 @@ class Answer:
         message: Message of an error body.
         sent: Time before the request.
         got: Time after the response head.
+        headers: Headers of the response, with names in lower case.
     """
 
     status: int
@@ -31,6 +32,7 @@ class Answer:
     message: str
     sent: Now
     got: Now
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -43,6 +45,8 @@ class Stream:
         error: Message of an error event or an error response.
         ended: Time of the end.
         first: Set when the first token was received, or at the end.
+        tokens: The text of each token.
+        headers: Headers of the response, with names in lower case.
     """
 
     words: int = 0
@@ -50,6 +54,8 @@ class Stream:
     error: str = ""
     ended: Now | None = None
     first: asyncio.Event = field(default_factory=asyncio.Event)
+    tokens: list[str] = field(default_factory=list)
+    headers: Mapping[str, str] = field(default_factory=dict)
 
 
 class Client:
@@ -58,9 +64,13 @@ class Client:
     Args:
         session: An open session.
         url: URL of the sidecar for clients.
+        headers: Headers for each request.
     """
 
-    def __init__(self, session: aiohttp.ClientSession, url: str) -> None:
+    def __init__(
+        self, session: aiohttp.ClientSession, url: str, headers: Mapping[str, str] | None = None
+    ) -> None:
+        self._headers = headers
         self._session = session
         self._url = url
 
@@ -69,13 +79,15 @@ class Client:
         body = {"model": "demo", "max_tokens": 3} if method == "POST" else None
         sent = clock.now()
         try:
-            async with self._session.request(method, self._url + path, json=body) as response:
+            async with self._session.request(
+                method, self._url + path, json=body, headers=self._headers
+            ) as response:
                 got = clock.now()
                 reason = response.headers.get("x-epochgate-reason", "")
                 text = await response.text()
         except (aiohttp.ClientError, TimeoutError):
             return Answer(0, "", "connection failed", sent, clock.now())
-        return Answer(response.status, reason, _message(text), sent, got)
+        return Answer(response.status, reason, _message(text), sent, got, _headers(response))
 
     async def until(self, status: int, limit_s: float) -> Answer | None:
         """Send requests every 10 ms until one gets the status; return None after the limit."""
@@ -97,13 +109,16 @@ class Client:
             yield answers
             task.cancel()
 
-    async def stream(self, tokens: int, into: Stream) -> None:
+    async def stream(self, tokens: int, into: Stream, token_s: float | None = None) -> None:
         """Request a streamed completion and read it to its end, even if it is cut."""
         body = {"model": "demo", "stream": True, "max_tokens": tokens}
+        if token_s is not None:
+            body["token_s"] = token_s
         try:
             async with self._session.post(
-                self._url + "/v1/chat/completions", json=body
+                self._url + "/v1/chat/completions", json=body, headers=self._headers
             ) as response:
+                into.headers = _headers(response)
                 if response.status != 200:  # noqa: PLR2004
                     into.error = _message(await response.text())
                     return
@@ -129,9 +144,14 @@ def _read_event(line: bytes, into: Stream) -> None:
         into.done = True
     elif b'"error"' in data:
         into.error = _message(data.decode())
-    elif b'"content"' in data:
+    elif b'"content"' in data and line.endswith(b"\n"):  # a cut can leave a part of a line
         into.words += 1
+        into.tokens.append(json.loads(data)["choices"][0]["delta"]["content"])
         into.first.set()
+
+
+def _headers(response: aiohttp.ClientResponse) -> dict[str, str]:
+    return {name.lower(): value for name, value in response.headers.items()}
 
 
 def _message(text: str) -> str:

@@ -12,7 +12,8 @@ import click
 from sidecar import clock
 from sidecar.cli.demo.claims import BrokenError, Claims
 from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.demo.stay import stay, watch
+from sidecar.cli.demo.serving import serve_until_interrupted
+from sidecar.cli.demo.stay import stay
 from sidecar.cli.http_client import curl_command
 from sidecar.cli.local_fleet.fleet import running
 from sidecar.cli.output import console
@@ -20,8 +21,8 @@ from sidecar.cli.output import console
 EXAMPLE = """\b
 Example:
   epochgate demo
-  epochgate demo --keep
-  epochgate demo --stay --dir demo    # run two sidecars to try policy changes
+  epochgate demo --keep               # then cause the faults in a browser
+  epochgate demo --stay --dir demo    # run two sidecars and the web console
 """
 REQUEST_S = 10
 
@@ -30,14 +31,15 @@ REQUEST_S = 10
 @click.option(
     "--keep",
     is_flag=True,
-    help="Leave the fleet running after the last check, and print commands to try.",
+    help="Leave the fleet running after the last check, start the web console, and print "
+    "its address and commands to try.",
 )
 @click.option(
     "--stay",
     "is_staying",
     is_flag=True,
-    help="Run a fleet on which you can try policy changes. Press Ctrl-C to stop it. The nine "
-    "claims are not checked.",
+    help="Run a fleet with the web console, in which you can cause faults and try policy changes. "
+    "Press Ctrl-C to stop it. The nine claims are not checked.",
 )
 @click.option(
     "--sidecars",
@@ -59,6 +61,10 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     One claim is, for example, that the sidecar denies requests when the authority is silent. The
     fleet consists of three Valkey servers, an authority, a sidecar and a small OpenAI-compatible
     upstream, all on loopback ports. The exit status is 0 only if every claim holds.
+
+    With --keep or --stay, the command prints the address of a web page with buttons that cause
+    and repair these faults while tokens stream. The address contains the token for the buttons,
+    and works only on this machine.
     """
     # SIGTERM ends the started processes too, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -72,7 +78,7 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     if is_staying:
         stay(folder.resolve(), count)
         return
-    fleet = DemoFleet(folder.resolve())
+    fleet = DemoFleet(folder.resolve(), has_console=keep)
     with running(fleet):
         console.print_text(f"files: {fleet.folder}")
         fleet.prepare()
@@ -111,8 +117,9 @@ async def check_claims(fleet: DemoFleet) -> bool:
 def wait_for_interrupt(fleet: DemoFleet) -> None:
     """Print commands to try, and keep the fleet running until interrupted."""
     sidecar = fleet.sidecar
-    sidecar.start()
-    console.print_document(
+    fleet.open_gates()
+    serve_until_interrupted(
+        fleet,
         f"""
 Still running. Try, in another terminal:
   {curl_command()} -sN {sidecar.url}/v1/chat/completions -H 'content-type: application/json' \\
@@ -121,8 +128,5 @@ Still running. Try, in another terminal:
   epochgate audit tail {fleet.journal} -f
   cd {fleet.folder}    # commands.sh contains every command of the demo
   kill -STOP {fleet.authority.pid}    # freeze the authority; kill -CONT resumes it
-
-Ctrl-C ends it.
-"""
+""",
     )
-    watch(fleet)

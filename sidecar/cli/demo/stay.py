@@ -4,20 +4,17 @@ The walk-through in docs/rollouts.md runs against it: two or more sidecars in fr
 a policy with its test cases, and the keys to sign with.
 """
 
-import contextlib
 import shlex
-import time
 from pathlib import Path
 
 from sidecar.cli.demo.fleet import DemoFleet
+from sidecar.cli.demo.serving import serve_until_interrupted
 from sidecar.cli.http_client import curl_command
 from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.cli.local_fleet.fleet import running
-from sidecar.cli.local_fleet.processes import Process
 from sidecar.cli.output import console
 
 ENV = "demo.env"
-WATCH_S = 0.2
 # Longer than in the demo, whose leases have to expire: here, a busy machine must not cause denials.
 TIMING = Timing(ttl=4000, skew=250, interval=200, publish=100, poll=100, timeout=200)
 CASES = """\
@@ -39,39 +36,14 @@ spec:
 
 def stay(folder: Path, count: int) -> None:
     """Run a fleet with `count` sidecars until interrupted, and print what to try."""
-    fleet = DemoFleet(folder, TIMING, count)
+    fleet = DemoFleet(folder, TIMING, count, has_console=True)
     with running(fleet):
         console.print_text(f"starting 3 peers, an authority, an upstream and {count} sidecars ...")
         prepare(fleet)
         fleet.start()
         fleet.wait_for_beat()
-        # One after the other: started together, they would take longer than a lease on a busy
-        # machine.
-        for sidecar in fleet.sidecars:
-            sidecar.start()
-            sidecar.wait_for("its gate opens", lambda sidecar=sidecar: _is_open(sidecar))  # type: ignore[misc]
-        console.print_document(what_to_try(fleet))
-        watch(fleet)
-
-
-def watch(fleet: DemoFleet) -> None:
-    """Wait for Ctrl-C, and report each process that ends; people end some to see what happens.
-
-    Raises:
-        CliError: the sidecar whose address was printed has ended.
-    """
-    alive = list(fleet.processes)
-    with contextlib.suppress(KeyboardInterrupt):
-        while True:
-            time.sleep(WATCH_S)  # macOS has no call that waits for any child without reaping it
-            for process in [process for process in alive if process.has_ended]:
-                alive.remove(process)
-                status = process.end() or 0
-                how = f"signal {-status}" if status < 0 else f"exit status {status}"
-                ended = f"{process.name} has ended ({how})"
-                if process is fleet.sidecar:
-                    raise console.CliError(f"{ended}, so the demo ends too; log: {process.log}")
-                console.print_text(f"warning: {ended}; log: {process.log}", err=True)
+        fleet.open_gates()
+        serve_until_interrupted(fleet, what_to_try(fleet))
 
 
 def prepare(fleet: DemoFleet) -> None:
@@ -97,12 +69,4 @@ Running. Change a rule and roll it out, in another terminal:
   epochgate epoch issue --policy policy.yaml --keep --watch --config authority.yaml {keys}
   epochgate epoch rollback --watch --config authority.yaml {keys}
 The walk-through with every step and what it prints: epochgate examples docs/rollouts.md
-
-Ctrl-C ends it.
 """
-
-
-def _is_open(sidecar: Process) -> bool:
-    facts = list(sidecar.facts())
-    states = [fact["to"] for fact in facts if fact.get("event") == "gate_state"]
-    return states[-1:] == ["running"] and any(fact.get("event") == "listening" for fact in facts)

@@ -28,15 +28,18 @@ def chunk(text: str | None) -> bytes:
     return b"data: " + json.dumps(body).encode() + b"\n\n"
 
 
-async def words(count: int) -> AsyncIterator[str]:
-    """Yield a number of words, one every `TOKEN_S` seconds."""
+async def words(count: int, pause_s: float = TOKEN_S) -> AsyncIterator[str]:
+    """Yield a number of words, with a pause after each."""
     for index in range(count):
         yield WORDS[index % len(WORDS)] + " "
-        await asyncio.sleep(TOKEN_S)
+        await asyncio.sleep(pause_s)
 
 
 async def completions(request: web.Request) -> web.StreamResponse:
-    """Respond to POST /v1/chat/completions and /v1/completions, at once or as a stream."""
+    """Respond to POST /v1/chat/completions and /v1/completions, at once or as a stream.
+
+    The field `token_s` slows a stream down, so that people can read it.
+    """
     note(request)
     body = await request.json()
     count = min(int(body.get("max_tokens", len(WORDS))), 10_000)
@@ -53,7 +56,7 @@ async def completions(request: web.Request) -> web.StreamResponse:
         )  # fmt: skip
     response = web.StreamResponse(headers={"Content-Type": "text/event-stream"})
     await response.prepare(request)
-    async for word in words(count):
+    async for word in words(count, float(body.get("token_s", TOKEN_S))):
         await response.write(chunk(word))
     await response.write(chunk(None) + b"data: [DONE]\n\n")
     return response

@@ -29,6 +29,7 @@ def test_every_claim_of_the_demo_holds(tmp_path):
     commands = (tmp_path / "demo" / "commands.sh").read_text()
     for command in ("trust init", "epoch issue", "halt", "clear", "audit verify"):
         assert f"epochgate {command}" in commands
+    assert not (tmp_path / "demo" / "console.yaml").exists()
 
 
 def test_a_claim_that_does_not_hold_is_an_error() -> None:
@@ -65,7 +66,7 @@ async def test_a_failed_connection_is_an_answer_with_status_0() -> None:
 
 
 def test_each_sidecar_has_ports_and_a_state_folder_of_its_own(tmp_path: Path) -> None:
-    fleet = DemoFleet(tmp_path, stay.TIMING, 3)
+    fleet = DemoFleet(tmp_path, stay.TIMING, 3, has_console=True)
     stay.prepare(fleet)
     files = [tmp_path / f"sidecar{suffix}.yaml" for suffix in ("", "-2", "-3")]
     configurations = [read.read_sidecar(file, {}).config for file in files]

@@ -1,0 +1,1 @@
+"""The process behind the buttons of the demo page. Only `epochgate demo` starts it."""
