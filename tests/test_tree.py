@@ -58,6 +58,9 @@ BANNED_MODULES = {"utils", "util", "helpers", "helper", "common", "manager", "ba
 TESTED_ELSEWHERE = {
     "sidecar/cli/conformance/commands.py": "tests/conformance/test_against.py, as a command",
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
+    "sidecar/cli/demo/control_process.py": "tests/console/demo, as a command",
+    "sidecar/cli/demo/supervisor.py": "tests/console/demo, as a command",
+    "sidecar/cli/demo/controls": "tests/console/demo, through the page",
     "sidecar/cli/audit/stored_logs.py": "tests/log_store, as commands",
     "sidecar/processes/reporting/log_store_metrics.py": "tests/log_store, through /metrics",
     "sidecar/cli/cluster": "tests/kubernetes/test_cluster_commands.py, as a command",
