@@ -1,0 +1,58 @@
+// The list of results, and what the index covers.
+
+import { link, params } from "../../lib/address.js";
+import { h } from "../../lib/dom.js";
+import { count, duration, plural } from "../../lib/format.js";
+import { head, icon, mark, part, table, time } from "../../lib/parts.js";
+
+export const TITLE = "Execution Lineage Explorer";
+const ENDS = { abort: "aborted", error: "failed", late: "sent too late", delegated: "left to another proxy" };
+const toTop = () => scrollTo(0, 0);
+
+export const searchLink = (q, text = q) => h("a", { href: link("lineage", { q }) }, text);
+export const decisionLink = (id, text = id) => h("a", { href: link("lineage", { q: params().q, decision: id }) }, text);
+export const request = ({ method, path }) => h("code", null, `${method} ${path}`.trim() || "unreadable request");
+export const deniedText = (n) => n > 0 && h("span", { class: "bad" }, ` ${plural(n, "was", "were")} denied.`);
+export const sign = ({ decision }) => icon({ permit: "yes", deny: "no" }[decision], `icon ${decision}`);
+
+export function verdict({ decision, reason }) {
+  if (decision === "deny") return h("b", { class: "bad" }, `denied ${reason}`);
+  return reason ? `permitted in observe mode (${reason})` : "permitted";
+}
+
+export function ending({ decision, title, outcome, status, dur_us: us, end_reason: reason }) {
+  if (decision === "deny") return title;
+  const took = us < 1e4 ? `${count(us / 1e3)} ms` : duration(us / 1e3);
+  if (outcome === "permit") return `status ${status} after ${took}`;
+  return outcome ? `${ENDS[outcome]}${us === null ? "" : ` after ${took}`} ${reason ?? ""}` : "no end recorded";
+}
+
+export function results(found, news) {
+  const { q, before } = params();
+  const total = `${found.is_counted ? "" : "More than "}${plural(found.total, "decision")}`;
+  const rows = found.decisions.map((one) => h("tr", null,
+    h("td", null, time(one.at_ms)), h("td", null, decisionLink(one.id, request(one))),
+    h("td", null, sign(one), " ", verdict(one)), h("td", null, ending(one)),
+    h("td", { class: "soft" }, one.instance)));
+  return [
+    head(TITLE, [q ? `${total} match${found.total === 1 ? "es" : ""}.` : `The logs contain ${total}.`,
+      found.is_counted && deniedText(found.denied)],
+    ...Object.entries(found.conditions).map(([name, value]) =>
+      [`${name} `, typeof value === "number" ? time(value) : h("code", null, value)]),
+    mark("reported"), news),
+    h("div", { class: "results" }, part(before ? "Older decisions" : "Newest decisions",
+      found.denied > 0 && !found.conditions.decision && searchLink(`${q ?? ""} decision:deny`.trim(), "Only denials"),
+      table("Decisions", ["Time", "Request", "Decision", "Result", "Instance"], rows),
+      h("p", { class: "line gap" }, before && searchLink(q, "Newest"),
+        found.next && h("a", { href: link("lineage", { q, before: found.next }), onclick: toTop }, "Older")))),
+  ];
+}
+
+export const coverage = ({ logs = 0, decisions = 0, first_ms: first, last_ms: last }) => [
+  `The index covers ${plural(logs, "log")} with ${plural(decisions, "decision")}`,
+  decisions > 0 && [", from ", time(first), " to ", time(last)], "."];
+
+export const problems = ({ problems: list, problem_count: total }) => total > 0 &&
+  part(h("span", { class: "bad" }, `Decisions may be missing from ${plural(total, "log")}`), mark("reported"),
+    h("ul", { class: "problems" }, list.map(({ folder, problem }) => h("li", null, h("code", null, folder), problem))),
+    total > list.length && `and ${count(total - list.length)} more`);
