@@ -73,6 +73,8 @@ TESTED_ELSEWHERE = {
     "sidecar/cli/governance": "tests/cli/governance, as a command",
     "sidecar/cli/init": "tests/cli/init and tests/walkthroughs/test_init.py, as a command",
     "sidecar/cli/up": "tests/cli/up and tests/walkthroughs/test_up.py, as a command",
+    "sidecar/console/lineage/part.py": "tests/console/lineage/test_page.py, through its routes",
+    "sidecar/console/lineage/writer.py": "tests/console/lineage/test_updater.py",
     "sidecar/randomness.py": "everything that makes a key: tests/processes",
 }
 FILES_MAX = 16  # in one folder
