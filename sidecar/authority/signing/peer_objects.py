@@ -154,7 +154,7 @@ async def read_history(
         sha256 = chain[-1].predicate.prev_sha256
         raws, results = await read_unverified(peers, (redis_keys.epoch_key(trust.domain, sha256),))
         peers = answering(peers, results)
-        previous = next((epoch for raw in raws if (epoch := _open_linked(raw, sha256))), None)
+        previous = next((epoch for raw in raws if (epoch := open_linked(raw, sha256))), None)
         if previous is None or previous.seq != chain[-1].seq - 1:
             break
         chain.append(previous)
@@ -338,8 +338,11 @@ def _open_epoch(raw: bytes, sha256: str, trust: Trust, now: WallMs) -> tuple[Epo
     return (epoch, raw) if epoch.sha256 == sha256 else None
 
 
-def _open_linked(raw: bytes, sha256: str) -> Epoch | None:
-    # The digest in the verified successor proves the content, even if the keys were replaced since.
+def open_linked(raw: bytes, sha256: str) -> Epoch | None:
+    """Return the epoch with this digest, or None if the bytes are another.
+
+    The digest in the verified successor proves the content, even if the keys were replaced since.
+    """
     try:
         sealed = envelope.parse(raw, epochs.MAX_BYTES)
         if canonical.digest(sealed.unverified_payload) != sha256:

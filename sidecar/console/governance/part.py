@@ -1,0 +1,153 @@
+"""The topic `governance` and the routes below /api/governance; see docs/console/governance.md."""
+
+import asyncio
+from collections.abc import Mapping
+
+from aiohttp import web
+
+from sidecar.console.governance import disclosure
+from sidecar.console.governance.archive import Archive
+from sidecar.console.governance.comparison import compare_epochs
+from sidecar.console.governance.forgeries import ForgeryFinder
+from sidecar.console.governance.governance_logs import GovernanceLogs
+from sidecar.console.server.answers import ApiError, integer_parameter, json_answer, text_parameter
+from sidecar.console.server.context import Context, Part
+from sidecar.console.server.events import Topic
+from sidecar.core import canonical, expiry
+from sidecar.core.reason import ProtocolError
+from sidecar.explain.policy.effect import SUMMARIES, combine
+
+EPOCHS_MAX = 200  # in one answer
+CHECK_PERIOD_S = 1.0
+
+
+def build(context: Context) -> Part:
+    """Return the server's side of the Governance Console."""
+    governance = _Governance(context)
+    return Part(
+        routes=[
+            web.get("/api/governance/objects", governance.objects),
+            web.get("/api/governance/epochs", governance.epochs),
+            web.get("/api/governance/file", governance.file),
+            web.get("/api/governance/difference", governance.difference),
+            web.get("/api/governance/log", governance.log),
+        ],
+        topics=[Topic("governance", governance.state)],
+        run=governance.run,
+    )
+
+
+class _Governance:
+    def __init__(self, context: Context) -> None:
+        self._context, self._hidden = context, context.hidden
+        peers = context.peers.connect()
+        self._archive = Archive(peers, lambda: context.peers.view)
+        self._finders = [ForgeryFinder(peer) for peer in peers]
+        self._logs = GovernanceLogs()
+
+    async def run(self) -> None:
+        while True:
+            now = self._context.now().wall
+            await self._archive.find_earlier_trust(now)
+            documents = self._archive.documents
+            await asyncio.gather(*(finder.check(documents, now) for finder in self._finders))
+            await asyncio.sleep(CHECK_PERIOD_S)
+
+    async def state(self) -> Mapping[str, object]:
+        """Return what changes often. The larger objects are fetched when `revision` changes."""
+        context, view, now = self._context, self._context.peers.view, self._context.now().wall
+        beats = sorted(view.beats.values(), key=lambda seen: -seen.beat.body.issued_at)
+        names = [one.sha256 for one in (*self._archive.documents, view.epoch, view.orders) if one]
+        notes = [one.unverified_checkpoint or b"" for one in context.authorities.statuses]
+        return {
+            "revision": canonical.digest("".join(names).encode()),
+            "log_revision": canonical.digest(b"".join(notes)),
+            "beats": [
+                disclosure.signed_item(self._hidden, one.beat.sha256, one.beat.body, one.raw)
+                for one in beats
+            ],
+            "expiry": [
+                {"name": one.name, "not_after_ms": one.not_after, "status": one.status(now),
+                 "effect": one.effect, "advice": one.advice, "required": one.required}
+                for one in expiry.of_domain(view.trust, view.epoch, now, view.beats)
+            ],
+            "conflicts": view.conflicts,
+            "forgeries": [
+                {"peer": one.peer, "kind": one.kind, "count": one.count, "code": one.reason.code,
+                 "title": one.reason.title}
+                for finder in self._finders
+                for one in finder.found
+            ],
+        }  # fmt: skip
+
+    async def objects(self, _: web.Request) -> web.Response:
+        view, hidden = self._context.peers.view, self._hidden
+        epoch = view.epoch
+        return json_answer({
+            "trust": [disclosure.trust_item(hidden, one) for one in self._archive.documents],
+            "pinned_version": view.trust_chain[0].version,
+            "epoch": epoch
+            and disclosure.signed_item(hidden, epoch.sha256, epoch.predicate, view.epoch_raw),
+            "orders": [
+                disclosure.signed_item(hidden, one.sha256, one.body, one.raw)
+                for one in view.orders.orders
+            ],
+        })  # fmt: skip
+
+    async def epochs(self, request: web.Request) -> web.Response:
+        newest = self._context.peers.view.epoch
+        last = integer_parameter(request, "last", 1) or (newest.seq if newest else 1)
+        count = integer_parameter(request, "count", 1, EPOCHS_MAX) or 20
+        async with self._context.work.turn():
+            found = await self._archive.epochs(last, count)
+        return json_answer({
+            "epochs": [
+                disclosure.signed_item(self._hidden, one.epoch.sha256, one.epoch.predicate, one.raw)
+                for one in found
+            ]
+        })  # fmt: skip
+
+    async def file(self, request: web.Request) -> web.Response:
+        sha256 = text_parameter(request, "sha256", "[0-9a-f]{64}", "64 hex digits")
+        if not sha256:
+            raise ApiError(400, "The parameter sha256 is required.")
+        raw = await self._archive.blob(sha256)
+        return json_answer(await asyncio.to_thread(disclosure.file_item, self._hidden, raw))
+
+    async def difference(self, request: web.Request) -> web.Response:
+        first, second = (integer_parameter(request, name, 1) for name in ("from", "to"))
+        if first is None or second is None:
+            raise ApiError(400, "The parameters from and to are required.")
+        service = text_parameter(request, "service", "[a-z0-9][a-z0-9._-]{0,62}", "a service name")
+        async with self._context.work.turn():
+            before, after = await self._archive.plans((first, second), service)
+            try:
+                sections = await asyncio.to_thread(compare_epochs, before, after, service)
+            except ProtocolError as error:
+                why = f"{error.reason.title} ({error.reason.code})"
+                raise ApiError(422, f"These epochs cannot be compared: {why}.") from None
+        total = combine(section.effect for section in sections)
+        return json_answer({
+            "from": first, "to": second, "effect": total.value,
+            "summary": SUMMARIES[total] if sections else "no difference",
+            "sections": [
+                {"services": one.services, "effect": one.effect.value,
+                 "changes": [disclosure.change_item(self._hidden, *item) for item in one.changes]}
+                for one in sections
+            ],
+        })  # fmt: skip
+
+    async def log(self, _: web.Request) -> web.Response:
+        context, documents = self._context, self._archive.documents
+        heads = [seen.beat.body.gov_log for seen in context.peers.view.beats.values()]
+        async with context.work.turn():
+            logs = await asyncio.gather(
+                *(self._logs.read(one, documents, heads) for one in context.authorities.statuses)
+            )
+        return json_answer({
+            "logs": [
+                {"url": log.url, "result": log.result, "problem": log.problem,
+                 "records": [disclosure.log_item(self._hidden, one) for one in log.records]}
+                for log in logs
+            ]
+        })  # fmt: skip
