@@ -1,4 +1,4 @@
-"""Read from the peers what the watcher does not keep: earlier epochs and trust documents, and blobs.
+"""Read what the watcher of the peers does not keep: earlier epochs and trust documents, and blobs.
 
 Each of them is named by its digest in a newer object that was verified, so no peer is trusted.
 """
@@ -59,8 +59,9 @@ class Archive:
             for raw in (await peer_objects.read_unverified(self._peers, (key,)))[0]:
                 with suppress(ProtocolError):
                     document = trust_document.parse(raw, now)
-                    if document.sha256 == self.documents[0].body.prev_sha256:
-                        self._earlier_trust.insert(0, document)
+                    document.open_successor(oldest.raw, now)
+                    self._earlier_trust.insert(0, document)
+                    break
             if self.documents[0] is oldest:
                 return
 

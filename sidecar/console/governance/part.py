@@ -85,7 +85,6 @@ class _Governance:
         epoch = view.epoch
         return json_answer({
             "trust": [disclosure.trust_item(hidden, one) for one in self._archive.documents],
-            "pinned_version": view.trust_chain[0].version,
             "epoch": epoch
             and disclosure.signed_item(hidden, epoch.sha256, epoch.predicate, view.epoch_raw),
             "orders": [
