@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from sidecar.console.governance import sentences
 from sidecar.console.server.answers import ApiError
 from sidecar.console.server.hidden import HIDDEN, Hidden
 from sidecar.core import canonical
@@ -79,9 +80,11 @@ def change_item(hidden: Hidden, part: str, change: Change) -> Item:
 def log_item(hidden: Hidden, entry: StateChangeRecord) -> Item:
     """Return a record of a governance log."""
     detail = entry.detail
+    digests = detail["sha256"]  # a conflict has several
     return {
-        "index": entry.seq, "at_ms": entry.ts, "kind": entry.type, "what": detail.get("what"),
-        "number": detail.get("number"), "sha256": detail.get("sha256"),
+        "index": entry.seq, "at_ms": entry.ts, "kind": entry.type, "number": detail.get("number"),
+        "sha256": " ".join(map(str, digests)) if isinstance(digests, list) else str(digests),
+        "text": sentences.log_record(entry),
         "reason": hidden.reason(detail.get("reason")),
     }  # fmt: skip
 

@@ -1,7 +1,7 @@
 """Find objects on the peers that no key of the fleet has signed.
 
 Sidecars and the watcher ignore them. They are shown because somebody who can write to a peer has
-put them there. An object that an earlier trust document accepts is only outdated, and is not listed.
+put them there. An object that an earlier trust document accepts is only outdated.
 """
 
 import asyncio

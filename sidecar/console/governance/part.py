@@ -5,7 +5,7 @@ from collections.abc import Mapping
 
 from aiohttp import web
 
-from sidecar.console.governance import disclosure
+from sidecar.console.governance import disclosure, sentences
 from sidecar.console.governance.archive import Archive
 from sidecar.console.governance.comparison import compare_epochs
 from sidecar.console.governance.forgeries import ForgeryFinder
@@ -15,9 +15,10 @@ from sidecar.console.server.context import Context, Part
 from sidecar.console.server.events import Topic
 from sidecar.core import canonical, expiry
 from sidecar.core.reason import ProtocolError
-from sidecar.explain.policy.effect import SUMMARIES, combine
+from sidecar.explain.policy.effect import combine
 
 EPOCHS_MAX = 200  # in one answer
+EXPIRY_MIN = 4  # entries that are listed although no warning is due
 CHECK_PERIOD_S = 1.0
 
 
@@ -56,28 +57,24 @@ class _Governance:
     async def state(self) -> Mapping[str, object]:
         """Return what changes often. The larger objects are fetched when `revision` changes."""
         context, view, now = self._context, self._context.peers.view, self._context.now().wall
-        beats = sorted(view.beats.values(), key=lambda seen: -seen.beat.body.issued_at)
+        beat = max(view.beats.values(), key=lambda seen: seen.beat.body.issued_at, default=None)
+        forgeries = [one for finder in self._finders for one in finder.found]
         names = [one.sha256 for one in (*self._archive.documents, view.epoch, view.orders) if one]
         notes = [one.unverified_checkpoint or b"" for one in context.authorities.statuses]
         return {
             "revision": canonical.digest("".join(names).encode()),
             "log_revision": canonical.digest(b"".join(notes)),
-            "beats": [
-                disclosure.signed_item(self._hidden, one.beat.sha256, one.beat.body, one.raw)
-                for one in beats
-            ],
+            "beat": beat
+            and disclosure.signed_item(self._hidden, beat.beat.sha256, beat.beat.body, beat.raw),
             "expiry": [
                 {"name": one.name, "not_after_ms": one.not_after, "status": one.status(now),
-                 "effect": one.effect, "advice": one.advice, "required": one.required}
-                for one in expiry.of_domain(view.trust, view.epoch, now, view.beats)
+                 **sentences.expiry(one, now)}
+                for index, one in enumerate(
+                    expiry.of_domain(view.trust, view.epoch, now, view.beats)
+                )
+                if index < EXPIRY_MIN or one.status(now) != "ok"
             ],
-            "conflicts": view.conflicts,
-            "forgeries": [
-                {"peer": one.peer, "kind": one.kind, "count": one.count, "code": one.reason.code,
-                 "title": one.reason.title}
-                for finder in self._finders
-                for one in finder.found
-            ],
+            "problems": [*sentences.problems(forgeries, view.conflicts)],
         }  # fmt: skip
 
     async def objects(self, _: web.Request) -> web.Response:
@@ -128,9 +125,10 @@ class _Governance:
         total = combine(section.effect for section in sections)
         return json_answer({
             "from": first, "to": second, "effect": total.value,
-            "summary": SUMMARIES[total] if sections else "no difference",
+            "summary": sentences.difference(first, second, total if sections else None),
             "sections": [
-                {"services": one.services, "effect": one.effect.value,
+                {"services": one.services, "title": sentences.section_title(one),
+                 "effect": one.effect.value,
                  "changes": [disclosure.change_item(self._hidden, *item) for item in one.changes]}
                 for one in sections
             ],
@@ -143,10 +141,16 @@ class _Governance:
             logs = await asyncio.gather(
                 *(self._logs.read(one, documents, heads) for one in context.authorities.statuses)
             )
-        return json_answer({
-            "logs": [
-                {"url": log.url, "result": log.result, "problem": log.problem,
-                 "records": [disclosure.log_item(self._hidden, one) for one in log.records]}
-                for log in logs
-            ]
-        })  # fmt: skip
+        # Each authority records the same objects. The first log that has one is named.
+        records: dict[object, disclosure.Item] = {}
+        for log in logs:
+            for entry in log.records:
+                if "sha256" in entry.detail:
+                    item = {**disclosure.log_item(self._hidden, entry), "authority": log.url}
+                    records.setdefault(item["sha256"], item)
+        problems = [
+            {"failed": log.result == "failed", "why": sentences.log_problem(log)}
+            for log in logs
+            if log.problem
+        ]
+        return json_answer({"records": [*records.values()], "problems": problems})

@@ -31,13 +31,6 @@ class Effect(Enum):
 NONE, LOOSENS, TIGHTENS, EITHER = Effect
 _INVERSE = {NONE: NONE, LOOSENS: TIGHTENS, TIGHTENS: LOOSENS, EITHER: EITHER}
 
-SUMMARIES = {
-    Effect.NONE: "no decision changes",
-    Effect.LOOSENS: "loosens: every request that is permitted now stays permitted",
-    Effect.TIGHTENS: "tightens: every request that is denied now stays denied",
-    Effect.EITHER: "may loosen and tighten; to see the effect, run: epochgate policy replay",
-}
-
 
 def combine(effects: Iterable[Effect]) -> Effect:
     """Return the effect of several changes together."""

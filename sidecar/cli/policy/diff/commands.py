@@ -14,9 +14,16 @@ from sidecar.cli.output import console
 from sidecar.core import canonical
 from sidecar.explain.policy import effect
 from sidecar.explain.policy.differences import Change, compare_bytes
-from sidecar.explain.policy.effect import SUMMARIES, Effect
+from sidecar.explain.policy.effect import Effect
 
 SHOWN = 60  # characters of a text in a table; `-o json` prints the whole text
+
+SUMMARIES = {
+    Effect.NONE: "no decision changes",
+    Effect.LOOSENS: "loosens: every request that is permitted now stays permitted",
+    Effect.TIGHTENS: "tightens: every request that is denied now stays denied",
+    Effect.EITHER: "may loosen and tighten; to see the effect, run: epochgate policy replay",
+}
 
 
 @click.command(

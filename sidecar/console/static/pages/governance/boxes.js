@@ -1,0 +1,92 @@
+// Draws an epoch, its files and the keys, and has the phrases that the whole page uses.
+
+import { link, params } from "../../lib/address.js";
+import { h } from "../../lib/dom.js";
+import { count, plural } from "../../lib/format.js";
+import { facts, hash, mark, notice, part, table, time } from "../../lib/parts.js";
+import { confirmFingerprint, forgetTrust } from "../../verify/remembered.js";
+
+const tag = (name, className) => (...content) => h(name, { class: className }, content);
+export const [p, div, code, soft, warning] = [tag("p"), tag("div"), tag("code"), tag("span", "soft"), tag("p", "soon")];
+export const word = (text) => h("b", { "data-is": text }, text);
+export const row = (...cells) => h("tr", null, cells.map((cell) => h("td", null, cell)));
+export const quote = (text) => text && h("q", null, text);
+export const markOf = ({ by, why }) => mark(by, why);
+export const scopeText = ({ kind, value }) => (kind === "global" ? "all requests" : `${kind} ${value}`);
+export const signedBy = ({ signers, role }) => role && `signed by ${plural(signers.length, `${role} key`)}`;
+export const to = (query, text) => h("a", { href: link("governance", query) }, text);
+export const toSigned = (signed, text) => to({ ...params(), signed }, text || "signed bytes");
+export const failure = (what, { why }) => notice("closed", `${what} does not verify.`, p(why));
+export const forgetButton = () => h("button", { onclick: forgetTrust }, "Forget my fingerprint");
+
+export const box = (title, result, draw) => (result.by === "failed" ? failure(title, result)
+  : part(title, markOf(result), result.why && p(soft(result.why)), result.body && draw(result.body)));
+
+// Lists all fields that are set, so that no requirement is left out.
+const settings = (fields, prefix = "") => Object.entries(fields).flatMap(([key, value]) => {
+  const name = prefix + key.replace(/_ms$/, "").replaceAll("_", " ");
+  if (key === "_type" || value == null || value.length === 0) return [];
+  if (key.endsWith("_ms")) return value ? [[name, value % 1e3 ? `${value} ms` : `${count(value / 1e3)} s`]] : [];
+  return value instanceof Object && !value.map ? settings(value, `${name}: `) : [[name, [value].flat().join(", ")]];
+});
+const digest = (name, { sha256 }) => ["digest", [hash(sha256), toSigned(name)]];
+const clauses = (text, list = []) => list.map((one) =>
+  div(soft(`${text} ${one.name ?? one.key}: `), code((one.expression ?? one.value_expression).text)));
+
+const policyParts = ({ rules, mode, rollout, variables, validations, annotations, ...rest }, last, enforcement) => [
+  (mode ?? enforcement) === "observe" && warning("Observe mode: requests that the policy denies are forwarded."),
+  rollout && warning(`Rollout: ${rollout.percent}% of the instances use this policy.`),
+  table("Rules", ["Rule", "Request (the first match decides)", "Result"], [
+    rules.map((rule, index) => row([soft(`${index + 1} `), rule.name], [
+      rule.paths.map((path) => div(code(`${rule.methods.join(", ") || "any method"} ${path}`))),
+      rule.headers.map((one) => div(soft("with header "), code(`${one.name}: ${one.value}`))),
+      clauses("when", rule.conditions), clauses("requires", rule.validations),
+      rule.in_flight.drain_ms && soft(`may outlast the lease by ${rule.in_flight.drain_ms} ms`),
+    ], word(rule.action))),
+    row(soft("no rule"), "any other request", word("deny")),
+  ]),
+  clauses("variable", variables), clauses("each permit requires", validations), clauses("records", annotations),
+  facts(...settings(rest), last),
+  rollout && [warning("The other instances use this policy:"), policyParts(rollout.otherwise)],
+];
+
+export const fileBoxes = (epoch, policy, routes, profile) => [
+  box("Policy", policy, (body) => policyParts(body, digest("policy", policy), epoch.body.enforcement)),
+  box("Route table", routes, ({ routes: list, exempt, upstreams, ...rest }) => [
+    table("Routes", ["Route", "Paths", "Upstream"], [...list, ...exempt].map(({ name, paths, target, upstream }) =>
+      row(name ?? soft("exempt, always forwarded"), (paths ?? [target]).map((path) => div(code(path))),
+        [upstream, soft(` ${upstreams[upstream]?.host} port ${upstreams[upstream]?.port}`)]))),
+    facts(...settings(rest), digest("routes", routes)),
+  ]),
+  profile && box("Profile", profile, (body) => facts(...settings(body), digest("profile", profile))),
+  box(`Epoch ${epoch.body.seq}`, epoch, ({ enforcement, scope, runtime, telemetry, audit, removes, ...body }) =>
+    facts(["valid", [time(body.not_before), " to ", time(body.not_after)]], ["profile", body.profile.name],
+      ...settings({ enforcement, activation: body.activation.mode, only: scope, runtime, telemetry, audit, removes }),
+      digest("epoch", epoch))),
+];
+
+export const servicesBox = (entries, epoch) => box("Services with an entry", entries, (body) => [
+  p(`Entries replace parts of the default below for ${plural(body.size, "service")}.`),
+  table("Services", ["Service", "Policy", "Routes", "Profile", "Runtime"], [...body.keys()].sort().map((service) => {
+    const { policy, routes, profile, runtime } = body.get(service);
+    const own = [policy?.sha256.slice(0, 8), routes?.sha256.slice(0, 8), profile?.name, runtime && "own"];
+    return row(to({ service, epoch }, service), ...own.map((text) => (text ? code(text) : soft("default"))));
+  })),
+]);
+
+function confirm({ target }) {
+  if (target.reportValidity()) confirmFingerprint(target.value);
+}
+
+export const keysBox = (trust, inForce) => box(`Trust document ${trust.body.version}`, trust, ({ roles, revoked }) => [
+  table("Keys", ["Role", "Needs", "Keys"], Object.entries(roles).map(([role, { keyids, threshold }]) =>
+    keyids[0] && row(role, `${threshold} of ${keyids.length}`, keyids.map((id) => div(code(id.slice(0, 16)),
+      inForce.some((one) => one?.role === role && one.signers.includes(id)) && [" ", word("signed")]))))),
+  facts(...revoked.map(({ keyid, reason, at }) =>
+    ["revoked", [code(keyid.slice(0, 16)), " ", quote(reason), " ", time(at)]]),
+    ["fingerprint", [code(trust.sha256), " ", toSigned(trust.sha256)]]),
+  trust.source === "server" ? h("label", null,
+    warning("All checks rely on this document, which this server has sent. Enter the fingerprint of your own copy:"),
+    h("input", { pattern: "[0-9a-f]{64}", required: true, onchange: confirm }))
+    : trust.source && [p("It is, or follows, the document that you have confirmed."), forgetButton()],
+]);
