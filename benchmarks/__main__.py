@@ -170,6 +170,25 @@ def fleetbeat(count: int, instances: int, out: Path, form: str) -> None:
     _show(bench.run(count, instances, out), form)
 
 
+@main.command(
+    "console",
+    epilog="\b\nExample:\n  python -m benchmarks console --instances 100 --records 20000",
+)
+@click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
+@click.option("--instances", type=click.IntRange(3, 4096), default=FLEET, show_default=True)
+@click.option("--records", type=click.IntRange(5000), default=1_000_000, show_default=True)
+@click.option("--watch", "watch_s", type=click.FloatRange(2), default=10, show_default=True,
+              help="Seconds for which each round watches the dashboard's updates.")  # fmt: skip
+@_options
+def web_console(
+    count: int, instances: int, records: int, watch_s: float, out: Path, form: str
+) -> None:
+    """Measure the web console in Chromium: first view, updates, searches and its index."""
+    from benchmarks import console as bench  # noqa: PLC0415 (imported when used)
+
+    _show(bench.run(count, instances, records, watch_s, out), form)
+
+
 def _command(bench: Bench) -> click.Command:
     """Return the command for a workload."""
 

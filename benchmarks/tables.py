@@ -147,6 +147,12 @@ def halts(document: Document) -> str:
     return _plain(f"{document['options']['followers']} sidecars", document)
 
 
+def console(document: Document) -> str:
+    """Return how fast the console is, and what it costs."""
+    options = document["options"]
+    return _plain(f"{options['instances']:,} instances, {options['records']:,} records", document)
+
+
 def _plain(what: str, document: Document) -> str:
     rows = [
         (name, _cell(values), f"{values['min']:,.1f} to {values['max']:,.1f}")
@@ -271,6 +277,7 @@ SECTIONS: dict[str, Callable[[Document], str]] = {
     "fleetbeat": fleetbeat,
     "audit": audit,
     "halts": halts,
+    "console": console,
     **dict.fromkeys(COLUMNS, workload),
     "hostile": hostile,
 }

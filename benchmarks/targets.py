@@ -108,6 +108,14 @@ WANTED = (
            "epochgate: growth of memory, MiB"),
     Wanted(17, "speed of the simulation, compared with real time", TIMES, 200, 1000, "simulate",
            "virtual seconds per CPU second", at_least=True),
+    Wanted(18, "first view of the console's slowest page", "ms", 1000, 500, "console",
+           "first view: slowest page, ms"),
+    Wanted(18, "main-thread time of the dashboard's slowest update", "ms", 50, 16, "console",
+           "main thread: slowest update, ms"),
+    Wanted(18, "slowest kind of search in the console's index", "ms", 1000, 200, "console",
+           "slowest search, ms"),
+    Wanted(18, "size of all pages of the console, uncompressed", "KB", 200, 150, "console",
+           "size of all pages, KB"),
 )  # fmt: skip
 
 
