@@ -109,3 +109,14 @@ def sideways_overflow(page):
           return [`${scrollWidth} px`, ...wide.slice(0, 5).map((e) => e.outerHTML.slice(0, 120))];
         }"""
     )
+
+
+def wait_until_drawn(page):
+    """Wait until the page shows its first answer instead of its loading state."""
+    page.wait_for_selector("#page[data-ready]", state="attached")
+
+
+def visit(page, url):
+    """Open an address, and wait until the page shows its first answer."""
+    page.goto(url)
+    wait_until_drawn(page)
