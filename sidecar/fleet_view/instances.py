@@ -1,22 +1,21 @@
 """Find out which sidecars report now, without trusting their clocks or that of this machine.
 
 The report of a sidecar that has died stays on the peers, and its date can look recent. So a sidecar
-counts only after it has sent a new report while the command runs. The date decides only if the
-sidecar reports so rarely that the command would have to wait for long.
+counts only after it has sent a new report while it is watched. The date decides only if the
+sidecar reports so rarely that a command or the console would have to wait for long.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
-from sidecar import clock
 from sidecar.authority import fleet
-from sidecar.authority.fleet import SILENT, FleetReader, Row
-from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.fleet import SILENT, Row
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.report_counters import GateFigures
 from sidecar.core.decision.snapshot import State
 from sidecar.core.instant import Now
-from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Member
+from sidecar.core.issuer.fleet import KEEP_MIN_MS, Member
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.reason import Reason
 
@@ -24,7 +23,7 @@ CONFIRM_MAX_MS = 3_000  # longest wait for the next report of a sidecar
 UNKNOWN = "unknown"  # the state of a sidecar between its first report and its second
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)  # no slots, because of the cached property
 class Instance:
     """A sidecar as its clients see it now.
 
@@ -50,7 +49,7 @@ class Instance:
         """The fields of its newest report."""
         return self.member.report.body
 
-    @property
+    @cached_property
     def figures(self) -> GateFigures:
         """The figures in its newest report."""
         return report_counters.decode(self.body.counters)
@@ -83,41 +82,29 @@ class Instance:
 
 
 class FleetWatch:
-    """Reads the reports repeatedly, and notices which of them change.
+    """Compares the reports of successive reads, and notices which of them change.
 
     Args:
-        peers: The peers to read.
-        domain: Name of the domain.
         services: Only the sidecars of these services are returned; all if there is none.
 
     Attributes:
         instances: The result of the last read, by name.
     """
 
-    def __init__(
-        self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = ()
-    ) -> None:
-        # Each read verifies all new reports. Otherwise the sidecars of a large fleet look silent.
-        self._reader = FleetReader(peers, domain, INSTANCES_MAX * len(peers))
+    def __init__(self, services: Sequence[str] = ()) -> None:
         self._services = services
         self._members: dict[str, Member] = {}  # also those that the reader has dropped
         self._confirmed: set[str] = set()
         self.instances: list[Instance] = []
 
     @property
-    def failures(self) -> dict[str, str]:
-        """Peer -> why it did not answer the last read."""
-        return self._reader.failures
-
-    @property
     def is_settled(self) -> bool:
         """Whether each sidecar has either sent a new report or is silent."""
         return all(instance.state != UNKNOWN for instance in self.instances)
 
-    async def read(self) -> list[Instance]:
-        """Read all peers once, and return the instances."""
-        now = clock.now()
-        for member in await self._reader.read(now):
+    def update(self, members: Iterable[Member], now: Now) -> list[Instance]:
+        """Add the result of a read that began at `now`, and return the instances."""
+        for member in members:
             before = self._members.get(member.key_id)
             if before is not None and before.report.sha256 != member.report.sha256:
                 self._confirmed.add(member.key_id)
@@ -129,9 +116,18 @@ class FleetWatch:
         ]
         return self.instances
 
+    def confirm(self, key_ids: Iterable[str]) -> None:
+        """Note that these sidecars have reported since the watch began."""
+        self._confirmed.update(key_ids)
+
+    def forget(self, key_id: str) -> None:
+        """Leave a sidecar out of the next results, unless a read returns it again."""
+        del self._members[key_id]
+        self._confirmed.discard(key_id)
+
 
 def judge(member: Member, now: Now, *, is_confirmed: bool) -> Instance:
-    """Return the state of a sidecar; `is_confirmed` if its report came while the command ran."""
+    """Return the state of a sidecar; `is_confirmed` if its report came while it was watched."""
     body, watched_ms = member.report.body, member.age_ms(now.boot)
     age_ms = watched_ms if is_confirmed else max(watched_ms, now.wall - body.sent_at)
     if not is_confirmed and watched_ms <= fleet.silent_after_ms(body) <= CONFIRM_MAX_MS:

@@ -12,7 +12,7 @@ from sidecar.fleet_view.names import list_names
 from sidecar.telemetry.diagnosis.problems import CLOCK_ADVICE, describe_offset, describe_silence
 
 # These reasons come with any lost lease. Another reason in the same report says more.
-_CONSEQUENCES = frozenset(
+CONSEQUENCES = frozenset(
     reason.code
     for reason in (
         Reason.NOT_SYNCED, Reason.LEASE_EXPIRED, Reason.BEAT_STALE, Reason.NONCE_MISSING,
@@ -25,9 +25,19 @@ def list_problems(instances: Sequence[Instance], watch: AuthorityWatch) -> list[
     """Return the problems of a fleet, each with what to do; causes come before their effects."""
     live = [one for one in instances if one.state != SILENT]
     return [
-        *_authorities(watch), *_clocks(live, watch), *_peers(live), *_closed_gates(live),
-        *_workers(live), *_silent_sidecars(instances),
+        *list_causes(live, watch), *_closed_gates(live), *list_failing_workers(live),
+        *_silent_sidecars(instances),
     ]  # fmt: skip
+
+
+def list_causes(live: Sequence[Instance], watch: AuthorityWatch) -> list[str]:
+    """Return the problems of authorities, clocks and peers. Pass no silent sidecars."""
+    return [*_authorities(watch), *_clocks(live, watch), *_peers(live)]
+
+
+def main_reason(codes: Sequence[str]) -> str:
+    """Return the reason code that says most about a closed gate, or "" if there is none."""
+    return min(codes, key=lambda code: code in CONSEQUENCES, default="")
 
 
 def _authorities(watch: AuthorityWatch) -> Iterator[str]:
@@ -82,7 +92,7 @@ def _closed_gates(live: Sequence[Instance]) -> Iterator[str]:
     by_cause = defaultdict(list)
     for one in live:
         if not one.is_running and not one.is_shut_down and one.state != UNKNOWN:
-            code = min(one.reasons, key=lambda code: code in _CONSEQUENCES, default="")
+            code = main_reason(one.reasons)
             by_cause[code, ", ".join(faults.name_faults(one.reasons, one.figures))].append(one.name)
     for (code, parts), names in sorted(by_cause.items()):
         title = f" ({BY_CODE[code].title})" if code in BY_CODE else ""
@@ -92,7 +102,8 @@ def _closed_gates(live: Sequence[Instance]) -> Iterator[str]:
         yield f"{text}; see: epochgate explain {code or 'closed-sidecar'}"
 
 
-def _workers(live: Sequence[Instance]) -> Iterator[str]:
+def list_failing_workers(live: Sequence[Instance]) -> Iterator[str]:
+    """Yield a line for each sidecar that serves without some of its workers."""
     for one in live:
         if one.is_running and (figures := one.figures).failing_workers:
             count = f"{figures.failing_workers} of {figures.workers}"

@@ -3,8 +3,12 @@
 import asyncio
 from collections.abc import Sequence
 
+from sidecar import clock
+from sidecar.authority.fleet import FleetReader
+from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.output import console
+from sidecar.core.issuer.fleet import INSTANCES_MAX
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
 from sidecar.fleet_view.names import list_names
 
@@ -12,7 +16,30 @@ POLL_S = 0.1
 
 
 class LiveFleet(FleetWatch):
-    """Reads the reports until a command has its answer, and prints which peers fail."""
+    """Reads the reports until a command has its answer, and prints which peers fail.
+
+    Args:
+        peers: The peers to read.
+        domain: Name of the domain.
+        services: Only the sidecars of these services are returned; all if there is none.
+    """
+
+    def __init__(
+        self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = ()
+    ) -> None:
+        super().__init__(services)
+        # Each read verifies all new reports. Otherwise the sidecars of a large fleet look silent.
+        self._reader = FleetReader(peers, domain, INSTANCES_MAX * len(peers))
+
+    @property
+    def failures(self) -> dict[str, str]:
+        """Peer -> why it did not answer the last read."""
+        return self._reader.failures
+
+    async def read(self) -> list[Instance]:
+        """Read all peers once, and return the instances."""
+        now = clock.now()
+        return self.update(await self._reader.read(now), now)
 
     async def settle(self) -> list[Instance]:
         """Read until each sidecar has sent a new report or is silent, and return the instances."""
