@@ -1,0 +1,171 @@
+"""Builds the value of the topic `health`, and the details of one instance."""
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+
+from sidecar.authority.fleet import SILENT
+from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.console.health import advice, census, connections, differences, history, validations
+from sidecar.console.health.census import Entry
+from sidecar.console.health.monitor import Monitor, Observation
+from sidecar.console.server.context import Context
+from sidecar.core.decision import faults
+from sidecar.core.objects.halt import Order
+from sidecar.fleet_view import problems
+from sidecar.fleet_view.names import list_names
+
+# Rows are lists, because 4,096 objects would repeat these names for half a megabyte per update.
+COLUMNS = (
+    "name", "service", "state", "kind", "cause", "reasons", "validations", "lease_left_ms", "epoch",
+    "version", "audit_backlog", "notes",
+)  # fmt: skip
+WARNINGS_MAX = 8
+COMPARISONS_MAX = 12
+FAULTS_MAX = 4
+
+
+def describe_fleet(
+    context: Context, monitor: Monitor, observation: Observation | None, entries: Sequence[Entry]
+) -> dict[str, object]:
+    """Return the fields that docs/console/health.md lists."""
+    view, watch = context.peers.view, monitor.authorities
+    live = [entry.instance for entry in entries if entry.instance.state != SILENT]
+    comparisons = list(differences.compare([one for one in live if not one.is_shut_down]))
+    notes = defaultdict(list)
+    for comparison in comparisons:
+        for name in comparison.others:
+            notes[name].append(comparison.what)
+    found = problems.list_causes(live, watch)
+    warnings = [*_ignored_halts(entries), *found, *problems.list_failing_workers(live)]
+    warnings += _own_warnings(context, observation)
+    causes = _group_causes(entries)
+    is_unread = len(monitor.failures) == len(context.peers.statuses)
+    return {
+        **census.count(entries),
+        "at_ms": observation and observation.at.wall,
+        "failure": explain_failures(monitor.failures).partition("); ")[0][1:]
+        if is_unread
+        else None,
+        "epoch": view.epoch and view.epoch.seq,
+        "figures": observation and history.sample(observation.sightings, 0)._asdict(),
+        "halts": [_describe_halt(context, halt, entries) for halt in view.orders.active],
+        "causes": causes,
+        "shared_cause": _shared_cause(entries, found),
+        "warnings": [advice.warning(text) for text in _first(warnings)],
+        "differences": [one.as_json() for one in comparisons[:COMPARISONS_MAX]],
+        "quorum": view.trust.body.quorum.r,
+        "peers": connections.describe_peers(context.peers.statuses, monitor.failures, view, live),
+        "authorities": connections.describe_authorities(watch, view, live),
+        "public_ports": [
+            {"url": one.url, "is_up": one.is_up, "problem": one.problem}
+            for one in context.authorities.statuses
+        ],
+        "validation_names": validations.NAMES,
+        "columns": COLUMNS,
+        "instances": [_row(entry, notes.get(entry.instance.name, [])) for entry in entries],
+    }
+
+
+def describe_instance(entry: Entry, at_ms: int) -> dict[str, object]:
+    """Return what the card of an instance shows beyond its row, and its signed report."""
+    instance = entry.instance
+    cause = entry.cause or problems.main_reason(instance.reasons)
+    others = [] if entry.kind == "unknown" else [one for one in instance.reasons if one != cause]
+    return {
+        **instance.row(),
+        "at_ms": at_ms,
+        "since_ms": entry.sighting.since_ms,
+        "explanations": [advice.explain(one) for one in (cause, *others) if one],
+        "report": instance.member.report.raw,
+    }
+
+
+def _row(entry: Entry, differing: Sequence[str]) -> tuple[object, ...]:
+    instance, body, figures = entry.instance, entry.instance.body, entry.instance.figures
+    is_known = entry.kind in ("serving", "closed")
+    own = {
+        "ignores a halt": entry.ignores_halt,
+        "no new lease": entry.kind == "serving" and instance.reasons,
+        "clock": figures.is_clock_wrong,
+        "workers": figures.failing_workers,
+        "late sink": figures.late_sinks,
+        "mirror": body.counters.get("mirror"),
+    }
+    return (
+        instance.name, body.service, entry.state, entry.kind, entry.cause,
+        instance.reasons if is_known else (), validations.results(entry),
+        entry.sighting.lease_left_ms if is_known else None,
+        body.epoch.seq if body.epoch and figures.has_follower else None,
+        body.build[: differences.TEXT_MAX], entry.sighting.backlog,
+        [*differing, *(note for note, applies in own.items() if applies and is_known)],
+    )  # fmt: skip
+
+
+def _group_causes(entries: Sequence[Entry]) -> list[dict[str, object]]:
+    """Return the causes with their advice: those of closed gates first, each the largest first."""
+    groups = defaultdict(list)
+    for entry in entries:
+        if cause := entry.cause:
+            groups[entry.kind != "closed", cause].append(entry.instance)
+    causes = []
+    for (is_unknown, cause), members in sorted(
+        groups.items(), key=lambda group: (group[0][0], -len(group[1]), group[0][1])
+    ):
+        parts = Counter(
+            part
+            for one in (() if is_unknown else members)
+            for part in faults.name_faults(one.reasons, one.figures)
+        )
+        at_fault = [part for part, _ in parts.most_common(FAULTS_MAX)]
+        causes.append({**advice.explain(cause), "count": len(members), "faults": at_fault})
+    return causes
+
+
+def _shared_cause(entries: Sequence[Entry], found: Sequence[str]) -> dict[str, object] | None:
+    """Return the reason that all closed gates have, if no instance serves."""
+    closed = [set(entry.instance.reasons) for entry in entries if entry.kind == "closed"]
+    if not closed or any(entry.kind == "serving" for entry in entries):
+        return None
+    code = problems.main_reason(sorted(set.intersection(*closed)))
+    if not code:
+        return None
+    # A lost lease says little, so the authorities, clocks and peers that explain it are named.
+    because = found[:FAULTS_MAX] if code in problems.CONSEQUENCES else []
+    return {**advice.explain(code), "because": [advice.warning(text) for text in because]}
+
+
+def _describe_halt(context: Context, halt: Order, entries: Sequence[Entry]) -> dict[str, object]:
+    body = halt.body
+    return {
+        "id": body.halt_id,
+        "scope": body.scope.kind,
+        "value": body.scope.value,
+        "reason": context.hidden.reason(body.reason),
+        "issued_ms": body.issued_at,
+        "stops": sum(census.stops(halt, one.instance) for one in entries if one.kind != "ended"),
+    }
+
+
+def _ignored_halts(entries: Sequence[Entry]) -> Iterator[str]:
+    if names := [entry.instance.name for entry in entries if entry.ignores_halt]:
+        yield (
+            f"the gate of {list_names(names)} is still open, although a halt applies; see: "
+            "epochgate status --fleet"
+        )
+
+
+def _own_warnings(context: Context, observation: Observation | None) -> Iterator[str]:
+    if observation and observation.departed:
+        yield (
+            f"the fleet no longer counts {list_names(observation.departed)}, which stopped "
+            "reporting without a shutdown; see: epochgate explain silent-sidecar"
+        )
+    for conflict in context.peers.view.conflicts:
+        yield f"{conflict.removesuffix('.')}; see: epochgate evidence"
+
+
+def _first(warnings: Sequence[str]) -> Sequence[str]:
+    if len(warnings) <= WARNINGS_MAX:
+        return warnings
+    more = f"There are {len(warnings) - WARNINGS_MAX + 1} more; see: epochgate status --fleet"
+    return [*warnings[: WARNINGS_MAX - 1], more]

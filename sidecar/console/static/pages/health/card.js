@@ -1,0 +1,54 @@
+// The chosen instance: its state now, and its signed report.
+
+import { link } from "../../lib/address.js";
+import { h } from "../../lib/dom.js";
+import { count, duration } from "../../lib/format.js";
+import { facts, hash, icon, mark, part, time } from "../../lib/parts.js";
+import { explanation } from "./causes.js";
+import { backlog, here, lease, stateOf } from "./instances.js";
+
+/** The list of the validations; `result` returns "+", "-" or "?", and a text. */
+export const eight = (names, result) => h("ol", { class: "eight" }, names.map((name, index) => {
+  const [sign, text] = result(index);
+  return h("li", { "data-is": sign }, icon({ "+": "yes", "-": "no" }[sign]), name, h("span", null, text));
+}));
+
+function signedReport({ by, why, body, signers }) {
+  const digest = (value) => (value ? hash(value) : "none");
+  return part("Its signed report", mark(by), why ?? [facts(
+    ["Says", [body.state, ...body.reasons].join(" ")],
+    ["Signed", time(body.sent_at)],
+    ["Lease then", duration(body.lease_ms_left)],
+    ["Beat", body.beat ? `${count(body.beat.seq)} of ${body.beat.issuer.slice(0, 16)}` : "none"],
+    ["Epoch", body.epoch ? h("a", { href: link("governance", { epoch: body.epoch.seq }) }, body.epoch.seq) : "none"],
+    ["Policy", digest(body.policy_sha256)],
+    ["Service", [h("a", { href: link("governance", { service: body.service }) }, body.service), ` in ${body.region}`]],
+    ["Version", body.build],
+    ["Checkpoint", body.audit ? `covers ${count(body.audit.size)} records` : "not reported"],
+    ["Key", hash(signers[0])],
+  ), h("p", { class: "small soft gap" }, "An instance signs with its own key, whose ID ends its name.")]);
+}
+
+export function card({ chosen, rows, detail: loaded, validation_names: names }) {
+  const row = rows.find(({ name }) => name === chosen);
+  const detail = loaded?.name === chosen ? loaded : {};
+  const result = (index) => {
+    const codes = row.reasons.filter((code) => code[2] === `${index + 1}`).join(" ");
+    return [row.validations[index], { "+": "holds", "-": codes || "fails", "?": "not known" }[row.validations[index]]];
+  };
+  return h("div", { id: "card", class: "stack", tabindex: -1, "data-key": chosen },
+    part(chosen, rows.length > 1 && h("a", { href: here({ instance: null }) }, "Close"),
+      !row ? "The peers have no report of this instance. It has ended, or the name is wrong." : [
+        h("p", { class: "line" }, stateOf(row), detail.since_ms && h("span", null, "since ", time(detail.since_ms)),
+          mark("reported")),
+        h("div", null, detail.error, detail.explanations?.map((one, index) => explanation(one, index))),
+        eight(names, result),
+        facts(["Lease left", lease(row.lease_left_ms)],
+          ["Audit backlog", backlog(row.audit_backlog)],
+          row.notes.length > 0 && ["Differs", row.notes.join(", ")],
+          detail.faults?.length > 0 && ["At fault", detail.faults.join(", ")],
+          detail.recent && ["Denied", `${count(detail.recent.denied)} of ${count(detail.recent.requests)} requests `
+            + `in ${duration(detail.recent.ms)}`]),
+      ]),
+    row && detail.signed && signedReport(detail.signed));
+}

@@ -1,0 +1,139 @@
+// All instances: as squares, as a table, or by service.
+
+import { go, link, params } from "../../lib/address.js";
+import { isStale, sources } from "../../lib/api.js";
+import { h, render } from "../../lib/dom.js";
+import { count, duration, plural } from "../../lib/format.js";
+import { badge, command, mark, part, table, time } from "../../lib/parts.js";
+
+const FEW = 12; // instances that are listed rather than drawn
+const SQUARES_MAX = 1200;
+const NAMED_SERVICES_MAX = 16;
+const PAGE = 40;
+const KINDS = { closed: "closed", unknown: "not known", differs: "differs", serving: "serves", ended: "shut down" };
+const RANKS = Object.keys(KINDS);
+
+const look = (row) => (row.kind === "serving" && row.notes.length ? "differs" : row.kind);
+export const here = (changes) => link("health", { ...params(), ...changes });
+export const stateOf = (row) =>
+  badge(row.kind === "closed" && !/^(halted|quarantined)$/.test(row.state) ? "contained"
+    : row.kind === "serving" ? "running" : "starting", row.state);
+export const lease = (ms) => ms === null ? "not known" : h("span",
+  { class: "lease", "data-out": !ms, style: { "--left": `${Math.min(100, (100 * ms) / sources().ttl_ms)}%` } },
+  h("i"), h("b", null, duration(ms)));
+export const backlog = (number) => (number === null ? "not reported" : `${count(number)}${number ? "+" : ""}`);
+
+export function tally(rows) {
+  const counts = { serving: 0, closed: 0, unknown: 0, ended: 0 };
+  for (const row of rows) counts[row.kind]++;
+  return { ...counts, total: rows.length - counts.ended };
+}
+
+function summary(rows) {
+  const { serving, closed, unknown } = tally(rows);
+  return [`${count(serving)} ${isStale() ? "served" : "serving"}`,
+    closed > 0 && [", ", h("b", { class: "bad" }, `${count(closed)} closed`)],
+    unknown > 0 && [", ", h("b", { class: "late" }, `${count(unknown)} not known`)]];
+}
+
+function matching(rows) {
+  const { service, reason, fails, note, q = "" } = params();
+  return rows.filter((row) => (!service || row.service === service) && row.name.includes(q.toLowerCase())
+    && (!reason || row.cause === reason || row.reasons.includes(reason))
+    && (!fails || row.validations[fails - 1] === "-") && (!note || row.notes.includes(note)));
+}
+
+const byService = (rows) => [...Map.groupBy(rows, (row) => row.service)];
+
+function paged(label, headings, items, toRow) {
+  const last = Math.max(1, Math.ceil(items.length / PAGE));
+  const page = Math.min(last, Math.max(1, params().page | 0));
+  const turn = (text, by) => page + by > 0 && page + by <= last && h("a", { href: here({ page: page + by }) }, text);
+  return [table(label, headings, items.slice((page - 1) * PAGE, page * PAGE).map(toRow)),
+    last > 1 && h("p", { class: "line gap" }, `Page ${page} of ${last}`, turn("Next", 1), turn("Back", -1))];
+}
+
+function pips({ validations }) {
+  const failing = [...validations].flatMap((result, index) => (result === "-" ? index + 1 : []));
+  const text = failing.length ? `failing: ${failing.join(", ")}` : validations[0] === "+" ? "all hold" : "not known";
+  return h("span", { class: "pips", role: "img", title: text, "aria-label": text },
+    [...validations].map((result) => h("i", { "data-is": result })));
+}
+
+export const tableRow = (...values) => h("tr", null, values.map((value) => h("td", null, value)));
+const asTable = (rows) => paged("Instances",
+  ["Instance", "State", "Validations", "Lease left", "Epoch", "Version", "Audit backlog"],
+  rows.toSorted((a, b) => RANKS.indexOf(look(a)) - RANKS.indexOf(look(b))),
+  (row) => tableRow(
+    h("a", { href: here({ instance: row.name }), "aria-current": row.name === params().instance && "true" }, row.name),
+    [stateOf(row), " ", h("small", null, row.kind === "closed" ? row.cause : row.notes.join(", "))],
+    pips(row), lease(row.lease_left_ms), row.epoch ?? "none", row.version, backlog(row.audit_backlog)));
+
+function asServices(rows) {
+  const services = byService(rows).map(([name, members]) => ({ name, members, ...tally(members) }));
+  const bar = (one) => h("span", { class: "cells bar" }, ["closed", "unknown", "serving"].map((kind) =>
+    one[kind] > 0 && h("i", { "data-is": kind, style: { "flex-grow": one[kind] } })));
+  return paged("Services", ["Service", "Instances", "Share", "Causes"],
+    services.sort((a, b) => b.closed - a.closed || b.unknown - a.unknown),
+    (one) => tableRow(h("a", { href: link("health", { service: one.name }) }, one.name),
+      summary(one.members), bar(one), [...new Set(one.members.flatMap((row) => row.cause ?? []))].join(", ")));
+}
+
+/** Fills the place that `instances` has left, but only if a square has changed. */
+export function drawSquares(root, all) {
+  const field = root.querySelector(".field");
+  if (!field) return;
+  const rows = matching(all);
+  const drawn = isStale() + location.search + rows.map((row) => row.name + look(row) + row.cause);
+  if (field.drawn === drawn) return;
+  field.drawn = drawn;
+  const [chosen, start] = [params().instance, here({ instance: null })];
+  // Only the squares that need attention are offered to the keyboard. The table has all.
+  const square = (row, index) => h("a", {
+    href: `${start}${start.includes("?") ? "&" : "?"}instance=${row.name}`, "data-is": look(row), "data-first": !index,
+    title: `${row.name}: ${row.state} ${row.kind === "closed" ? row.cause : row.notes}`,
+    tabindex: !row.cause && -1, "aria-hidden": !row.cause && "true", "aria-current": row.name === chosen && "true",
+  });
+  const services = byService(rows);
+  render(field, services.length > NAMED_SERVICES_MAX
+    ? h("div", { class: "cells many" }, services.map(([, members]) => members.map(square)))
+    : services.map(([service, members]) => h("section", null,
+      h("h3", null, h("a", { href: link("health", { service }) }, service), h("span", null, summary(members))),
+      h("div", { class: "cells" }, members.map(square)))));
+}
+
+function allReports({ all = {}, verifyAll }) {
+  const running = all.states?.filter((state) => state === "running").length;
+  return h("p", { class: "line small gap" },
+    h("button", { onclick: all.isBusy ? null : verifyAll }, all.isBusy ? "Verifying" : "Verify all reports"),
+    h("span", { role: "status" }, all.by && [mark(all.by), " ", all.why ?? ["At ", time(all.atMs),
+      `: ${plural(all.states.length, "signed report")}, of which ${count(running)} said "running".`]]));
+}
+
+export function instances({ rows: all, checks }) {
+  if (!all.length) {
+    return part("Instances", null, h("p", null, "A sidecar appears here a second after its start."),
+      command("epochgate run sidecar --config sidecar.yaml"));
+  }
+  const [rows, query] = [matching(all), params()];
+  const views = rows.length > SQUARES_MAX ? ["services", "table"] : ["squares", "table", "services"];
+  const usual = rows.length <= FEW || (query.service && rows.length > SQUARES_MAX) ? "table" : views[0];
+  const view = views.includes(query.view) ? query.view : usual;
+  const filters = ["service", "reason", "fails", "note"].filter((name) => query[name]);
+  return part(rows.length < all.length ? `${count(rows.length)} of ${plural(all.length, "instance")}` : "Instances",
+    h("nav", { class: "line views", "aria-label": "View" }, views.map((name) =>
+      h("a", { href: here({ view: name, page: null }), "aria-current": name === view && "true" }, name))),
+    h("div", { class: "line tools" },
+      (all.length > FEW || query.q) && h("input", {
+        type: "search", value: query.q, placeholder: "Find by name", "aria-label": "Find by name",
+        oninput: ({ target }) => go(here({ q: target.value, page: null }), { replace: true }),
+      }),
+      filters.map((name) => h("a", { class: "chip", href: here({ [name]: null }), title: "Remove this filter" },
+        `${name}: ${query[name]} ×`)),
+      view === "squares" && h("ul", { class: "legend cells small soft" },
+        RANKS.map((kind) => h("li", null, h("i", { "data-is": kind }), KINDS[kind])))),
+    h("div", { class: "rows" }, !rows.length ? "No instance matches."
+      : view === "squares" ? h("div", { class: "field", "data-key": "field", "data-keep": true })
+      : (view === "table" ? asTable : asServices)(rows)),
+    allReports(checks));
+}
