@@ -22,6 +22,8 @@ def write(plan: Plan, platform: Platform) -> None:
     keys.create(root, plan.domain, len(plan.peer_urls))
     accounts.create_passwords(root)
     roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
+    if platform.runs_here:
+        roles.append(plan.console(has_logs=set(plan.state_folders) <= set(platform.folders)))
     rules = accounts.acl_rules(root, plan.domain)
     files = {
         **{role.file: role.manifest(plan.domain, role.spec) for role in roles},
@@ -50,12 +52,15 @@ def describe_files(plan: Plan, platform: Platform) -> list[str]:
         "keys/authority-*/": "the keys of each of the two authorities",
         "authority*.yaml": "the configuration for authorities and for your commands",
         "sidecar*.yaml": f"the configuration of the sidecar for: {', '.join(plan.services)}",
+        "console.yaml": "the configuration of the web console, for `epochgate run console`",
         POLICY_FILE: f"the requests that are permitted for {READY_MADE[plan.policy].service}",
         ROUTES_FILE: f"the address of the service, {plan.upstream}",
         CASES_FILE: "tests of the policy and the routes",
         "passwords/, peers/": "passwords, accounts and a configuration for the Redis peers",
         **platform.described,
     }
+    if not platform.runs_here:
+        del rows["console.yaml"]
     if platform.is_injected:
         del rows["sidecar*.yaml"], rows["authority*.yaml"]
         rows["authority.yaml"] = "the addresses of the peers, for your commands"

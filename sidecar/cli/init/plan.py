@@ -7,6 +7,7 @@ from typing import Any
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.scaffold import accounts, keys, specs
 from sidecar.cli.scaffold.specs import HOST, INBOUND
+from sidecar.config.roles.console import DEFAULT_ADDRESS
 from sidecar.config.traffic import Address
 
 PEER_PORTS = (17021, 17022, 17023)
@@ -14,10 +15,10 @@ PEER_PORTS = (17021, 17022, 17023)
 
 @dataclass(frozen=True, slots=True)
 class Role:
-    """An authority or a sidecar of the deployment.
+    """An authority, a sidecar or the console of the deployment.
 
     Attributes:
-        kind: `authority` or `sidecar`.
+        kind: `authority`, `sidecar` or `console`.
         name: Its name among processes, units and containers.
         file: Its configuration file.
         spec: The content of this file.
@@ -111,6 +112,16 @@ class Plan:
             )
             for index, name in enumerate(self.services)
         ]  # fmt: skip
+
+    def console(self, *, has_logs: bool) -> Role:
+        """Return a console; `has_logs` if the first sidecar keeps its state in the folder."""
+        peers = specs.peer_entries(self.peer_urls, self.domain, accounts.READER)
+        urls = [f"http://{role.spec['listen']['public']}" for role in self.authorities]
+        logs = [f"{self.sidecars[0].spec['state']['dir']}/audit"]
+        address = Address(HOST, self.port(DEFAULT_ADDRESS.port))
+        spec = specs.console(peers, urls, logs if has_logs else [], address)
+        secrets = (accounts.password_file(accounts.READER),)
+        return Role("console", "console", "console.yaml", spec, secrets)
 
     @property
     def first_machine(self) -> list[Role]:

@@ -51,5 +51,19 @@ def sidecar(
     }
 
 
+def console(
+    peers: Entries, authorities: Sequence[str], logs: Sequence[str], address: Address
+) -> dict[str, Any]:
+    """Return the `spec` of a console, given the URLs of authorities and the folders of logs."""
+    return {
+        "trust": {"file": keys.TRUST_FILE},
+        "state": {"dir": "state/console"},
+        "listen": {"public": str(address)},
+        "peers": peers,
+        "authorities": list(authorities),
+        "logs": list(logs),
+    }
+
+
 def _status(port: int, default: int) -> dict[str, str]:
     return {} if port == default else {"status": f"{HOST}:{port}"}

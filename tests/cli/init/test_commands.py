@@ -42,6 +42,15 @@ def test_the_configurations_are_valid_and_repeat_no_default(run, tmp_path):
         assert run(f"config check --offline {name}.yaml --strict").exit_code == 0
 
 
+def test_the_console_reads_as_a_sidecar_does_and_finds_its_log(run, tmp_path):
+    run("init . --listen 18001")
+    sidecar = read.read_sidecar(tmp_path / "sidecar.yaml", {}).config
+    console = read.read_console(tmp_path / "console.yaml", {}).config
+    assert (console.peers, console.logs) == (sidecar.sync.peers, (sidecar.audit.dir,))
+    assert console.authorities == ("http://127.0.0.1:18013", "http://127.0.0.1:18015")
+    assert console.public.port == 18020
+
+
 @pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes", "helm"])
 def test_no_secret_is_printed_or_gets_into_git(run, tmp_path, platform):
     printed = run(f"init . --for {platform}").output
