@@ -2,23 +2,31 @@
 
 import asyncio
 import os
+import socket
+import ssl
 import sys
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+
+from aiohttp import web
 
 from sidecar import __version__, clock, credentials
 from sidecar.config import check, read
 from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.roles.console import ConsoleConfig
+from sidecar.config.roles.console import SOCKET_VARIABLE, ConsoleConfig, is_loopback
+from sidecar.config.traffic import Address
 from sidecar.console.application import Console
 from sidecar.console.server import context
 from sidecar.processes.parts.credential_renewal import renewing_context
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.start import finish_start
+from sidecar.processes.start_error import StartError
 from sidecar.processes.system import state_folder
 from sidecar.processes.trust_file import load_trust
-from sidecar.telemetry import logs
+from sidecar.telemetry import http_server, logs
+from sidecar.telemetry.logs import Log
 
 
 async def run_console(path: Path) -> None:
@@ -45,7 +53,7 @@ async def run_console(path: Path) -> None:
         log.warning(logs.SETTING_IGNORED, problem=str(problem))
     console = Console(context.create(config, trust, clock.now, log), token)
     shutdown = finish_start(log)
-    runner = await listen(console.app, config.public, log, "public", tls=tls)
+    runner = await _listen(console.app, config.public, tls, log)
     try:
         address = replace(config.public, port=runner.addresses[0][1])
         log.info(logs.CONSOLE, url=f"{'https' if tls else 'http'}://{address}")
@@ -57,6 +65,22 @@ async def run_console(path: Path) -> None:
     finally:
         await runner.cleanup()
     log.info(logs.STOPPED)
+
+
+async def _listen(
+    app: web.Application, address: Address, tls: ssl.SSLContext | None, log: Log
+) -> web.AppRunner:
+    number = os.environ.pop(SOCKET_VARIABLE, None)
+    if number is None:
+        return await listen(app, address, log, "public", tls=tls)
+    # The rules for addresses that other machines can reach were checked for the configured one.
+    with suppress(OSError, ValueError):
+        inherited = socket.socket(fileno=int(number))
+        inherited.set_inheritable(False)
+        host, port = inherited.getsockname()[:2]
+        if port == address.port and is_loopback(host) == is_loopback(address.host):
+            return await http_server.serve(app, [inherited], tls)
+    raise StartError(f"{SOCKET_VARIABLE}: is no socket on {address}; remove this variable")
 
 
 async def _renewing_token(config: ConsoleConfig) -> Callable[[], str | None]:

@@ -45,11 +45,35 @@ def test_the_printed_commands_work_and_a_halt_survives_a_restart(isolated, tmp_p
     assert "the 0 records after the checkpoint" in isolated.run("epochgate audit verify")
 
 
+def test_the_console_follows_the_gate_and_is_never_in_its_way(isolated, tmp_path):
+    isolated.serve(8000)
+    pid, output = isolated.start("epochgate up 8000", STARTED)
+    assert "Console     http://127.0.0.1:17020 " in output
+    isolated.until("curl -s http://127.0.0.1:17020/api/sources", r'"heard_ms":\d+,"ttl_ms"')
+    console = isolated.run(f"ps -o pid=,args= --ppid {pid} -ww | grep 'run console'").split()[0]
+    isolated.run(f"kill -KILL {console}")
+    isolated.until("cat .terminal/job-*", "the gate continues, but its console has ended")
+    assert PERMIT in isolated.run(MODELS)
+    assert isolated.end(pid) == 0
+
+    isolated.serve(17020)
+    file = tmp_path / ".epochgate/console.yaml"
+    file.write_text(file.read_text() + "  hide: [paths]\n")
+    pid, output = isolated.start("epochgate up", STARTED)
+    url = re.search(r"Console +(\S+)", output)[1]
+    assert '"hidden":["paths"]' in isolated.run(f"curl -s {url}/api/sources")
+    isolated.end(pid)
+
+    pid, output = isolated.start("epochgate up --no-console", STARTED)
+    assert "Console" not in output
+    assert "run console" not in isolated.run(f"ps -o args= --ppid {pid} -ww")
+
+
 def test_a_killed_gate_leaves_no_process_and_continues_without_its_peers_data(isolated, tmp_path):
     isolated.serve(8000)
     pid, _ = isolated.start("epochgate up 8000", STARTED)
     isolated.end(pid, "KILL")
-    isolated.until("grep -ls 'run.[sa]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l", r"\A0\n")
+    isolated.until("grep -ls 'run.[sac]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l", r"\A0\n")
     for data in (tmp_path / ".epochgate/state").glob("peer-*"):
         shutil.rmtree(data)
     isolated.serve(17011)  # somebody else has taken the status port

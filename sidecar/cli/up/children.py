@@ -1,7 +1,9 @@
 """Start the processes of the gate, and end them in order, however the command ends."""
 
 import contextlib
+import os
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator, Sequence
@@ -9,20 +11,26 @@ from pathlib import Path
 from typing import IO, BinaryIO
 
 from sidecar.cli.local_fleet.processes import Process
-from sidecar.cli.output.console import UNAVAILABLE, CliError
+from sidecar.cli.output.console import UNAVAILABLE, CliError, print_text
+from sidecar.config.roles.console import SOCKET_VARIABLE
 
 # Reads process IDs until its input closes, which happens if the command is killed with SIGKILL.
 _END_ORPHANS = 'while read -r id; do ids="$id $ids"; done; kill $ids'
 _ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_CONSOLE_NICENESS = 10  # its search index must not take CPU time from the gate and the service
 
 
 class _Child(Process):
     """A process that gets no Ctrl-C from the terminal: the peers must end after the sidecar."""
 
+    listener: socket.socket | None = None  # only the console gets one
+
     def _spawn(self, command: Sequence[str], output: BinaryIO) -> subprocess.Popen[bytes]:
+        passed = {} if self.listener is None else {SOCKET_VARIABLE: str(self.listener.fileno())}
         return subprocess.Popen(  # noqa: S603 - our own command line
-            command, stdout=output, stderr=output, stdin=subprocess.DEVNULL, start_new_session=True
-        )
+            command, stdout=output, stderr=output, stdin=subprocess.DEVNULL, start_new_session=True,
+            env=os.environ | passed, pass_fds=[int(number) for number in passed.values()],
+        )  # fmt: skip
 
 
 class Children:
@@ -36,10 +44,14 @@ class Children:
     def __init__(self, logs: Path, ids: IO[bytes]) -> None:
         self._logs, self._ids = logs, ids
         self.started: list[Process] = []
+        self._console: Process | None = None
 
-    def start(self, name: str, *command: str | Path) -> Process:
+    def start(
+        self, name: str, *command: str | Path, listener: socket.socket | None = None
+    ) -> Process:
         """Start a process. The log of its previous run is kept as `NAME.previous.log`."""
         child = _Child(name, command, self._logs / f"{name}.log")
+        child.listener = listener
         with contextlib.suppress(FileNotFoundError):
             child.log.replace(self._logs / f"{name}.previous.log")
         self.started.append(child)
@@ -47,24 +59,32 @@ class Children:
         self._ids.write(b"%d\n" % child.pid)
         return child
 
-    def start_role(self, role: str, config: Path) -> Process:
-        """Start a sidecar or an authority."""
+    def start_role(self, role: str, config: Path, listener: socket.socket | None = None) -> Process:
+        """Start a sidecar, an authority or a console."""
         # Without -P, a file such as yaml.py in the user's project would replace a library.
-        return self.start(
-            role, sys.executable, "-P", "-m", "sidecar", "run", role, "--config", config
-        )
+        command = (sys.executable, "-P", "-m", "sidecar", "run", role, "--config", config)
+        return self.start(role, *command, listener=listener)
+
+    def start_console(self, config: Path, listener: socket.socket) -> None:
+        """Start the console on a socket that listens already."""
+        self._console = self.start_role("console", config, listener)
+        with contextlib.suppress(OSError):  # the command itself has a still lower priority
+            os.setpriority(os.PRIO_PROCESS, self._console.pid, _CONSOLE_NICENESS)
 
     def check_running(self) -> None:
-        """Check that no process has ended.
+        """Check that no process has ended. The end of the console only causes a warning.
 
         Raises:
             CliError: one has ended.
         """
-        for child in self.started:
-            if child.has_ended:
-                errors = [line for line in child.lines() if line.startswith("error: ")]
-                cause = "".join(f": {line.removeprefix('error: ')}" for line in errors[:1])
-                raise CliError(f"up: {child.name} has ended{cause}; log: {child.log}", UNAVAILABLE)
+        for child in [child for child in self.started if child.has_ended]:
+            errors = [line for line in child.lines() if line.startswith("error: ")]
+            cause = "".join(f": {line.removeprefix('error: ')}" for line in errors[:1])
+            problem = f"{child.name} has ended{cause}; log: {child.log}"
+            if child is not self._console:
+                raise CliError(f"up: {problem}", UNAVAILABLE)
+            self.started.remove(child)
+            print_text(f"warning: the gate continues, but its {problem}", err=True)
 
 
 @contextlib.contextmanager

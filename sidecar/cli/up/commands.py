@@ -16,7 +16,15 @@ from sidecar.cli.output.console import UNAVAILABLE, USAGE, CliError
 from sidecar.cli.output.next_command import CONTEXT_OPTION
 from sidecar.cli.scaffold import keys, option_values
 from sidecar.cli.scaffold.policies import READY_MADE, ROUTES_FILE
-from sidecar.cli.up import children, gate_files, policy_choice, recognition, record, report
+from sidecar.cli.up import (
+    children,
+    gate_files,
+    policy_choice,
+    recognition,
+    record,
+    report,
+    web_console,
+)
 from sidecar.cli.up.gate import Gate
 from sidecar.cli.up.record import Record
 from sidecar.config import units
@@ -45,14 +53,18 @@ Examples:
 @click.option("--peer", "peers", multiple=True, metavar="URL",
               show_default="three embedded servers",
               help="URL of your own Redis or Valkey server. Can be repeated.")  # fmt: skip
+@click.option("--console/--no-console", "has_console", default=None, show_default="--console",
+              help="Also serve the web console, on port 17020 or on a free port.")  # fmt: skip
 def up(
-    service: Address | None, policy: str | None, listen: Address | None, peers: tuple[str, ...]
-) -> None:
+    service: Address | None, policy: str | None, listen: Address | None, peers: tuple[str, ...],
+    *, has_console: bool | None,
+) -> None:  # fmt: skip
     """Put a gate in front of the service that listens on PORT of this machine.
 
-    The command runs three Redis peers, an authority and a sidecar until you press Ctrl-C. It keeps
-    keys, halts, the audit log and your options in the folder .epochgate, and continues with them at
-    the next start. In and below the current folder, other commands find this gate by themselves.
+    The command runs three Redis peers, an authority, a sidecar and the web console until you press
+    Ctrl-C. It keeps keys, halts, the audit log and your options in the folder .epochgate, and
+    continues with them at the next start. In and below the current folder, other commands find this
+    gate by themselves.
 
     All keys are in one folder, so use this gate for trials and development. For production, use
     `epochgate init`.
@@ -74,6 +86,7 @@ def up(
         # With --policy, this policy also replaces one that the user has issued in the meantime.
         signed = ("", last.signed[1]) if policy and last.signed else last.signed
         now = Record(str(address), chosen, is_recognised, urls, signed, last.in_force)
+        now.has_console = last.has_console if has_console is None else has_console
         now.save(folder)
         with contextlib.suppress(KeyboardInterrupt):
             _run(folder, now, server, found)
@@ -92,7 +105,10 @@ def _run(folder: Path, now: Record, server: Path | None, found: str | None) -> N
         current = gate.start(files)
         source = policy_file if current.plan.policy == files[0] else None
         service = _describe_service(current.plan.routes, now.service, found)
-        report.print_summary(gate.url, service, current, source, folder)
+        # The console starts last, so that it does not delay the gate.
+        upstream = units.address(now.service)
+        console_url = web_console.start(folder, started, upstream) if now.has_console else None
+        report.print_summary(gate.url, service, current, source, folder, console_url=console_url)
         gate.watch()
 
 

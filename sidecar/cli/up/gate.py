@@ -103,7 +103,8 @@ class Gate:
             CliError: a process has ended.
         """
         shown = ""
-        with self._children.started[-1].log.open("rb") as log:
+        sidecar = next(child for child in self._children.started if child.name == "sidecar")
+        with sidecar.log.open("rb") as log:
             while True:
                 state = self._read_state()
                 if state is not None and (line := report.describe_state(state)) != shown:

@@ -136,10 +136,15 @@ def _choose_inbound(fixed: Address | None) -> Address:
     raise CliError(f"up: {problem}; choose another port with --listen PORT", UNAVAILABLE)
 
 
+def read_spec(file: Path) -> dict[str, Any]:
+    """Return the `spec` of a valid configuration, as it is written."""
+    # BaseLoader leaves all values as text, like the reader of configurations.
+    return dict(yaml.load(saved_text.decode(file.read_bytes()), yaml.BaseLoader)["spec"])  # noqa: S506
+
+
 def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:
     if file.exists():
-        # BaseLoader leaves all values as text, like the reader of configurations.
-        old = yaml.load(saved_text.decode(file.read_bytes()), yaml.BaseLoader)["spec"]  # noqa: S506
+        old = read_spec(file)
         changes: dict[str, Any] = {
             key: spec[key] for key in spec if key in ("listen", "sync", "peers")
         }

@@ -21,6 +21,7 @@ class Record(msgspec.Struct):
         signed: Digests of the policy and the route table that the command signed last. An empty
             digest makes the next start sign the file again.
         in_force: The built policy, route table and profile of the epoch at the last start.
+        has_console: Whether the command also runs a web console.
     """
 
     service: str = ""
@@ -29,6 +30,7 @@ class Record(msgspec.Struct):
     peers: tuple[str, ...] = ()
     signed: tuple[str, str] | None = None
     in_force: tuple[bytes, ...] = ()
+    has_console: bool = True
 
     def save(self, folder: Path) -> None:
         """Write the record to the folder of the gate."""

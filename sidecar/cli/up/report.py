@@ -25,8 +25,9 @@ _LABEL = 12  # columns
 
 
 def print_summary(
-    url: str, service: str, current: GateEpoch, policy_file: Path | None, folder: Path
-) -> None:
+    url: str, service: str, current: GateEpoch, policy_file: Path | None, folder: Path,
+    *, console_url: str | None,
+) -> None:  # fmt: skip
     """Print the summary of a gate that has started.
 
     Args:
@@ -35,6 +36,7 @@ def print_summary(
         current: The epoch in force.
         policy_file: The file with the policy of this epoch, if it is known.
         folder: The folder of the gate.
+        console_url: The address of the web console, or None.
     """
     body = canonical.load(current.plan.policy, PolicyBody, policy.MAX_BYTES)
     permits = [rule for rule in body.rules if rule.action == "permit"]
@@ -56,6 +58,8 @@ def print_summary(
     if observes:
         _print_row("Observed", "requests that the policy denies are only recorded, and forwarded")
     _print_row("Epoch", f"{current.epoch.seq}, {origin}, valid until {ends}")
+    if console_url is not None:
+        _print_row("Console", f"{console_url} (open it in your browser)")
     _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
     console.print_text(
         "", "Try these in another terminal, in this folder:",

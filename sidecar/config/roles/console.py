@@ -15,6 +15,7 @@ from sidecar.config.traffic import Address
 
 CONSOLE = "ConsoleConfig"
 DEFAULT_ADDRESS = Address("127.0.0.1", 17020)
+SOCKET_VARIABLE = "EPOCHGATE_INHERITED_SOCKET"  # set by `epochgate up`, which opens the port
 TOKEN_MIN = 16  # characters; the console does not limit attempts, because that would lock out users
 
 _HEADER_NAME = re.compile("[A-Za-z0-9-]{1,128}")

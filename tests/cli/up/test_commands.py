@@ -1,14 +1,16 @@
 """What `epochgate up` does before it starts processes; tests/walkthroughs has the rest."""
 
 import socket
+from contextlib import ExitStack
 
 import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.local_fleet import processes
 from sidecar.cli.main import epochgate
-from sidecar.cli.up import commands, gate_files, policy_choice, recognition, record
+from sidecar.cli.up import commands, gate_files, policy_choice, recognition, record, web_console
 from sidecar.config import read
+from sidecar.config.traffic import Address
 from tests.valkey import free_port
 
 
@@ -103,3 +105,37 @@ def test_added_settings_survive_a_change_of_ports(up, service, folder):
     up("--listen", port := free_port())
     proxy = read.read_sidecar(file, {}).config.proxy
     assert (proxy.inbound.port, proxy.limits.connections) == (port, 7)
+
+
+def test_the_choice_against_a_console_is_remembered(up, service, folder):
+    choices = []
+    for words in ([service], ["--no-console"], [], ["--console"]):
+        up(*words)
+        choices.append(record.load(folder).has_console)
+    assert choices == [True, False, False, True]
+
+
+def test_two_gates_that_start_at_once_get_different_ports_for_their_consoles(
+    up, service, folder, monkeypatch
+):
+    class NotStartedYet:
+        def start_console(self, _config, listener):
+            held.enter_context(listener.dup())
+
+    up(service)
+    usual = Address("127.0.0.1", free_port())
+    monkeypatch.setattr(web_console, "DEFAULT_ADDRESS", usual)
+    with ExitStack() as held:
+        first, second = (web_console.start(folder, NotStartedYet(), Address("", 1)) for _ in "12")
+    assert first == f"http://{usual}" != second
+    config = read.read_console(folder / web_console.FILE, {}).config
+    assert f"http://{config.public}" == second
+    assert config.peers == read.read_sidecar(folder / gate_files.SIDECAR_FILE, {}).config.sync.peers
+
+
+def test_a_mistake_in_the_file_of_the_console_is_only_a_warning(up, service, folder, capsys):
+    up(service)
+    (folder / web_console.FILE).write_text("kind: ConsoleConfig\nspec: {hid: []}\n")
+    assert web_console.start(folder, None, Address("", 1)) is None
+    assert "without a console" in (said := capsys.readouterr().err)
+    assert "spec.hid" in said
