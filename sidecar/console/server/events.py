@@ -36,6 +36,7 @@ class Topic:
 class _Feed:
     topic: Topic
     value: bytes | None = None  # None while nobody listens, because it would get old
+    has_failed: bool = False
     due: asyncio.Event = field(default_factory=asyncio.Event)
     listeners: set[asyncio.Event] = field(default_factory=set)
 
@@ -44,7 +45,7 @@ class Events:
     """Calculates the topics, and passes their values to listeners.
 
     Args:
-        on_error: Gets the name of a topic and the exception of its calculation.
+        on_error: Gets the name of a topic and the exception when its calculation begins to fail.
     """
 
     def __init__(self, on_error: Callable[[str, Exception], None]) -> None:
@@ -143,9 +144,11 @@ class Events:
         try:
             value = encode(await feed.topic.calculate())
         except Exception as error:  # noqa: BLE001 (one broken topic must not end the others)
-            self._on_error(feed.topic.name, error)
-            feed.value = None
+            if not feed.has_failed:
+                self._on_error(feed.topic.name, error)
+            feed.value, feed.has_failed = None, True
             return
+        feed.has_failed = False
         if value != feed.value:
             feed.value = value
             _wake(feed)
