@@ -33,6 +33,8 @@ from sidecar.cli.output.console import (
     CliError,
     print_json,
 )
+from sidecar.console.proofs import viewer as offline_viewer
+from sidecar.core import canonical
 from sidecar.core.log import proof_bundle, record
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.proof_bundle import ProofBundle
@@ -53,6 +55,7 @@ EXAMPLES = """\b
 Examples:
   epochgate proof get AUDIT_FOLDER DECISION_ID -O proof.json
   epochgate proof verify proof.json --key-file LOG_KEY_FILE --trust trust.json
+  epochgate proof viewer -O viewer.html
 """
 
 
@@ -221,6 +224,24 @@ def inspect(file: Path, output: str) -> None:
     )
     console.print_text(f"record  {format_record(bundle.record)}")
     console.print_text("not verified; see: epochgate proof verify")
+
+
+@proof.command(epilog="\b\nExample:\n  epochgate proof viewer -O viewer.html")
+@click.option("-O", "out", type=FILE, help="File to write the page to.  [default: stdout]")
+def viewer(out: Path | None) -> None:
+    """Write a web page that verifies proofs in a browser, without a network.
+
+    The page is one HTML file. Open it in a browser, and drop a proof, the public key of the log and
+    the trust document on it. The file contains no keys and no data of your fleet. One version of
+    Epochgate always writes the same bytes, so a recipient can compare the SHA-256 digest.
+    """
+    content = offline_viewer.build()
+    if out is None:
+        console.print_document(content)
+        return
+    out.write_bytes(content)
+    console.print_text(f"ok: {out}: open this file in a browser")
+    console.print_text(f"sha256: {canonical.digest(content)}")
 
 
 def _refuse_other_kind(file: Path, wanted: FileKind) -> None:

@@ -1,0 +1,64 @@
+// Draws the record of a proof, and the two chains of links.
+
+import { h } from "../../lib/dom.js";
+import { duration } from "../../lib/format.js";
+import { facts, hash, icon, mark, part, time } from "../../lib/parts.js";
+
+const CHAINS = [
+  ["Is the record in the log, unchanged?", "record leaf tree checkpoint key witnesses"],
+  ["What was the decision based on?", "beat epoch policy trust"],
+];
+
+export const onPaper = (text) => h("span", { class: "paper" }, text);
+export const digest = (hex) => hex && [hash(hex), onPaper(hex.slice(16))];
+export const markOf = ({ state }) => (state === "unreached" ? "unchecked" : state);
+const keys = ({ signers, threshold }) =>
+  signers && [h("code", null, signers.map((id) => id.slice(0, 8)).join(", ")), ` (${threshold} needed)`];
+const known = (values = {}) => facts(...Object.entries(values).filter(([, value]) => value));
+
+// The title and the facts of each link. A link that was not reached has no values.
+const LINKS = {
+  record: (v) => [["Record ", v.index]],
+  leaf: (v) => ["Leaf", { Hash: digest(v.leaf) }],
+  tree: (v, { root }) => ["Merkle tree", v.steps && {
+    Hashes: v.steps.length, Root: digest(v.root), Expected: v.root !== root && digest(root),
+  }],
+  checkpoint: (v) => ["Checkpoint", { Log: v.origin, Records: v.size }],
+  key: (v) => ["Key of the log", { "Key ID": digest(v.id) }],
+  witnesses: (v) => ["Witnesses", {
+    Needed: v.threshold,
+    Signed: v.cosigners?.[0] && v.cosigners.map((one) => h("p", null, one.name, " ", time(one.atMs))),
+  }],
+  beat: (v) => [["Beat ", v.body?.seq], v.body && {
+    Key: keys(v), Signed: [time(v.body.issued_at), `, for ${duration(v.body.ttl_ms)}`],
+  }],
+  epoch: (v) => [["Epoch ", v.body?.seq], { Keys: keys(v), Digest: digest(v.sha256) }],
+  policy: (v) => ["Policy", { Service: v.service, Digest: digest(v.sha256) }],
+  trust: (v) => [["Trust document ", v.chain?.[0].body.version], { Fingerprint: digest(v.chain?.[0].sha256) }],
+};
+
+function linkItem(link, checkpoint) {
+  const [title, details] = LINKS[link.id](link.values, checkpoint);
+  return h("li", { "data-link": link.id, "data-is": link.state }, icon(markOf(link), "knot icon"),
+    h("header", null, h("h3", null, title), mark(markOf(link))),
+    h("div", null, h("p", null, link.text, link.state === "failed" && link.code && ` (${link.code})`), known(details)));
+}
+
+export const chains = ({ links }) => CHAINS.map(([title, ids]) => {
+  const items = ids.split(" ").filter((id) => links[id]).map((id) => linkItem(links[id], links.checkpoint.values));
+  return items[0] && part(title, null, h("ol", { class: "chain" }, items));
+});
+
+export function recordPart({ record, raw, at, links: { tree, checkpoint, key }, broken }, reasons, actions) {
+  const isSigned = tree.state === "verified" && checkpoint.state === "verified";
+  return part("The record", mark(isSigned ? markOf(key) : broken ? "failed" : "unchecked"), record && known({
+    Type: h("b", null, record.decision ?? record.type),
+    Reason: record.reason && [reasons?.[record.reason], ` (${record.reason})`],
+    Request: record.decision && h("code", null, record.method, " ", record.path),
+    Rule: record.rule,
+    Time: [time(record.ts), " ", onPaper(new Date(record.ts).toJSON())],
+    Instance: record.inst,
+    ID: record.decision_id && hash(record.decision_id, 40),
+  }), actions,
+  h("p", { class: "raw gap" }, at ? [raw.slice(0, at), h("mark", null, raw[at]), raw.slice(at + 1)] : raw ?? "none"));
+}
