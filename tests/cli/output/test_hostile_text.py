@@ -102,6 +102,7 @@ ROWS = {
     "proof get": [["good-audit.", "1", "-O", "proof.json"], ["audit.", "1"]],
     "proof inspect": [["type.json"], ["proof.json"], ["renamed.json"]],
     "proof verify": [["type.json"], ["proof.json", "--receipt", TEXT], ["renamed.json"]],
+    "proof viewer": [["-O", "viewer.json"], ["-O", f"missing/{TEXT}"]],
     "governance log": [["--dir", "tiles.", "--trust", "trust.json"],
                        ["--url", "SERVER/raw", "--trust", "trust.json"]],
     "governance recover": [["--from", TEXT, *PEERS], ["--from", "SERVER/raw", *PEERS]],
