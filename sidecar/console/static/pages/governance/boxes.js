@@ -6,6 +6,15 @@ import { count, plural } from "../../lib/format.js";
 import { facts, hash, mark, notice, part, table, time } from "../../lib/parts.js";
 import { confirmFingerprint, forgetTrust } from "../../verify/remembered.js";
 
+const ROLES = {
+  root: "trust documents", epoch: "epochs", beat: "beats", halt: "halts", resume: "clears", log: "governance log",
+  witness: "audit checkpoints",
+};
+const LABELS = {
+  "audit: beats": "log keeps beats", "audit: receipts": "clients get receipts", "audit: headers": "recorded headers",
+  "audit: subject": "header of the caller", "audit: tenant": "header of the tenant",
+  "budgets: max age": "longest lease", "parent: max age": "parent decision lasts", "parent: required": "parent is required",
+};
 const tag = (name, className) => (...content) => h(name, { class: className }, content);
 export const [p, div, code, soft, warning] = [tag("p"), tag("div"), tag("code"), tag("span", "soft"), tag("p", "soon")];
 export const word = (text) => h("b", { "data-is": text }, text);
@@ -24,8 +33,10 @@ export const box = (title, result, draw) => (result.by === "failed" ? failure(ti
 
 // Lists all fields that are set, so that no requirement is left out.
 const settings = (fields, prefix = "") => Object.entries(fields).flatMap(([key, value]) => {
-  const name = prefix + key.replace(/_ms$/, "").replaceAll("_", " ");
+  const path = prefix + key.replace(/_ms$/, "").replaceAll("_", " ");
+  const name = LABELS[path] ?? path;
   if (key === "_type" || value == null || value.length === 0) return [];
+  if (typeof value === "boolean") return [[name, value ? "yes" : "no"]];
   if (key.endsWith("_ms")) return value ? [[name, value % 1e3 ? `${value} ms` : `${count(value / 1e3)} s`]] : [];
   return value instanceof Object && !value.map ? settings(value, `${name}: `) : [[name, [value].flat().join(", ")]];
 });
@@ -79,9 +90,12 @@ function confirm({ target }) {
 }
 
 export const keysBox = (trust, inForce) => box(`Trust document ${trust.body.version}`, trust, ({ roles, revoked }) => [
-  table("Keys", ["Role", "Needs", "Keys"], Object.entries(roles).map(([role, { keyids, threshold }]) =>
-    keyids[0] && row(role, `${threshold} of ${keyids.length}`, keyids.map((id) => div(code(id.slice(0, 16)),
-      inForce.some((one) => one?.role === role && one.signers.includes(id)) && [" ", word("signed")]))))),
+  table("Keys", ["Role", "Needs", "Keys"], Object.entries(ROLES).map(([role, signs]) => {
+    const { keyids, threshold } = roles[role];
+    const key = (id) => div(code(id.slice(0, 16)), " ",
+      inForce.some((one) => one?.role === role && one.signers.includes(id)) && word("signed"));
+    return keyids[0] && row([role, div(soft(signs))], `${threshold} of ${keyids.length}`, keyids.map(key));
+  })),
   facts(...revoked.map(({ keyid, reason, at }) =>
     ["revoked", [code(keyid.slice(0, 16)), " ", quote(reason), " ", time(at)]]),
     ["fingerprint", [code(trust.sha256), " ", toSigned(trust.sha256)]]),

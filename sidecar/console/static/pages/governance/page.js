@@ -29,15 +29,15 @@ async function judge(objects, beat) {
   const end = issued_at + ttl_ms + trust.body.limits.skew_max_ms;
   if (!(serverNow() < end) || beat.by === "failed") return state;
   const basis = weakest(beat, ...orders);
-  const isSame = basis.by === "verified" ? (await orderSet(orders)).sha256 === named.sha256
-    : named.seq === orders.length;
+  const { size } = new Set(orders.map((one) => one.sha256));
+  const isSame = basis.by === "verified" ? (await orderSet(orders)).sha256 === named.sha256 : named.seq === size;
   if (isSame) state.complete = Date.now() < end + CLOCK_ERROR_MS ? basis : unchecked("By your clock, the beat is old.");
-  const isBehind = (!isSame && named.seq >= orders.length) || beat.body.trust.version > trust.body.version
+  const isBehind = (!isSame && named.seq >= size) || beat.body.trust.version > trust.body.version
     || !(epoch.seq < state.seq || epoch.sha256 === newest?.sha256);
   return { ...state, isBehind, isFresh: true, seq: Math.min(state.seq, epoch.seq) };
 }
 
-function verdict({ trust, seq, beat, isFresh, isBehind, halts, orders }, { body }, service) {
+function verdict({ trust, seq, beat, isFresh, isBehind, halts, orders, complete }, { body }, service) {
   const [name, { services }, now] = [`Epoch ${body.seq}`, body.scope, serverNow()];
   const closed = (why) => h("span", { class: "bad" }, `${why}, so sidecars deny all requests.`);
   if (body.seq !== seq) return `${name} ${body.seq < seq ? "no longer governs" : "is not in force yet"}.`;
@@ -48,7 +48,7 @@ function verdict({ trust, seq, beat, isFresh, isBehind, halts, orders }, { body 
   if (!isFresh) return closed(`No authority confirms epoch ${seq}`);
   if (service && services[0] && !services.includes(service)) return closed(`${name} does not list ${service}`);
   const whom = service ?? (services[0] ? plural(services.length, "service") : "all services");
-  return `${name} governs ${whom}.${halts[0] ? "" : " No halt is in force."}`;
+  return `${name} governs ${whom}.${halts[0] || complete.by === "unchecked" ? "" : " No halt is in force."}`;
 }
 
 function drawTop(state, news, epoch) {
@@ -58,7 +58,7 @@ function drawTop(state, news, epoch) {
   return [
     failed("A halt or clear", ...state.orders), failed("The beat", beat), failed("The epoch", epoch),
     halts[0] && notice("closed",
-      `${isStale() ? "Was halted" : "Halted"}: ${halts[1] ? `${halts.length} scopes` : scopeText(halts[0].body.scope)}.`,
+      `${isStale() ? "Was halted" : "Halted"}: ${halts[1] ? `${halts.length} halts` : scopeText(halts[0].body.scope)}.`,
       halts.map((one) => [
         p(halts[1] && h("b", null, `${scopeText(one.body.scope)}: `), quote(one.body.reason), " Requested by ",
           quote(one.body.requested_by), " at ", time(one.body.issued_at), ", ",
@@ -88,7 +88,9 @@ async function drawRest(state, news, epoch, log) {
     const [policy, routes, profile] = await Promise.all(["policy", "routes", "profile"].map((key) =>
       own.body[key].name !== "baseline" && (service && !entries.body ? entries : loadFile(own.body[key], own))));
     named.set("epoch", epoch).set("policy", policy).set("routes", routes).set("profile", profile);
-    left.push(!service && own.body.services && servicesBox(entries, chosen), fileBoxes(own, policy, routes, profile));
+    const note = entries.body && p(`${service} ${entries.body.has(service) ? "has an entry" : "uses the default"}.`);
+    left.push(service ? note : own.body.services && servicesBox(entries, chosen),
+      fileBoxes(own, policy, routes, profile));
   }
   if (signed) return named.get(signed) ? signedBox(named.get(signed)) : blank("The peers have no such object.");
   if (from && until) return compare({ from, to: until, service });
