@@ -70,7 +70,7 @@ function showState() {
 function lostNotice(silence) {
   const { heard_ms: heardMs, ttl_ms: ttlMs } = sources();
   return notice("stale", `This page lost its sources ${duration(silence)} ago.`,
-    h("p", null, "It shows the state at ", time(heardMs), `. A lease lasts at most ${duration(ttlMs)}, so the page does not know whether any gate is open now. Ask the fleet directly:`),
+    h("p", null, "A quorum of peers last answered at ", time(heardMs), `. A lease lasts at most ${duration(ttlMs)}, so the page does not know whether any gate is open now. Ask the fleet directly:`),
     command("epochgate status --fleet"));
 }
 
