@@ -9,7 +9,6 @@ from urllib.parse import urlencode, urlsplit
 from sidecar.cli.local_fleet import configuration, processes
 from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.processes import HOST, Process, epochgate
 from sidecar.core.objects import report
 from sidecar.core.peers import redis_keys
 from tests.integration.forks import forked_fleets
@@ -57,8 +56,7 @@ class ConsoleFleet(Fleet):
         trust_options: Further options of `trust init`.
 
     Attributes:
-        url: URL of the console, without a slash at the end. It stays the same after a restart.
-        console: Its process.
+        console: The process of the console.
         copies: An empty folder among the console's `logs`, for tests/console/records.py.
     """
 
@@ -73,15 +71,14 @@ class ConsoleFleet(Fleet):
             changes = {"service": service, "audit": {"checkpointPeriod": "100ms"}}
             self.add_sidecar(f"{service}-{number}", configuration.merge(changes, key))
         self.copies = folder / "copies"
-        (self._port,) = processes.free_ports(1)
-        self.url = f"http://{HOST}:{self._port}"
-        self._console_changes = console or {}
-        command = epochgate("run", "console", "--config", folder / "console.yaml")
-        self.console = Process("console", command, folder / "console.log")
+        self.console = self.add_console()
+        self.console.spec["logs"].append(self.copies.name)
+        self._console_spec = configuration.merge(self.console.spec, console or {})
 
     @property
-    def processes(self):
-        return (*super().processes, self.console)
+    def url(self):
+        """URL of the console, without a slash at the end. It stays the same after a restart."""
+        return self.console.url
 
     def open(self):
         """Start everything, and wait until all sidecars serve and the console listens."""
@@ -102,19 +99,10 @@ class ConsoleFleet(Fleet):
     def start_console(self, **changes):
         """Start the console, or start it again; `changes` apply to this start only."""
         self.console.end()
-        (self.folder / "console").mkdir(mode=0o700, exist_ok=True)
-        spec = {
-            "trust": {"file": "trust/trust.json"},
-            "state": {"dir": "console"},
-            "peers": [peer.entry for peer in self.peers],
-            "authorities": [self.public_url],
-            "logs": [*(f"{sidecar.name}/audit" for sidecar in self.sidecars), "copies"],
-            "listen": f"{HOST}:{self._port}",
-        }
-        spec = configuration.merge(configuration.merge(spec, self._console_changes), changes)
-        self.write("console", "ConsoleConfig", spec)
+        same_port = {"listen": self.console.spec["listen"]}
+        self.console.spec = configuration.merge(self._console_spec | same_port, changes)
         self.console.start()
-        self.console.wait_for("its port", lambda: processes.listens(self._port))
+        self.console.wait_until_listening()
 
     def wait_until_serving(self):
         """Wait until the newest report of each running sidecar says that it serves."""
