@@ -24,16 +24,18 @@ _REPORT_VIOLATIONS = """addEventListener("securitypolicyviolation", (event) =>
 
 
 @contextmanager
-def chromium(*arguments):
-    """Run a browser during the block.
+def chromium(*arguments, hosts=()):
+    """Run a browser during the block. It resolves the names in `hosts` to the loopback.
 
     Playwright keeps an event loop running in this thread until the block ends. So `asyncio.run`
     and async tests work again after it, but not inside it.
     """
     program = programs.require("chromium")
     expect.set_options(timeout=WAIT_MS)
+    rules = "rules=" + "".join(f"MAP {host} 127.0.0.1, " for host in hosts)
+    arguments += tuple(argument.replace("rules=", rules) for argument in ARGUMENTS)
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=program, args=[*arguments, *ARGUMENTS])
+        browser = playwright.chromium.launch(executable_path=program, args=list(arguments))
         try:
             yield browser
         finally:
