@@ -20,7 +20,7 @@ _READING_COMMAND = re.compile(
 def explain(cause: str) -> dict[str, object]:
     """Return `cause`, `title`, `means`, `advice` and `commands` for the cause of an `Entry`."""
     if cause in BY_CODE:
-        title, (means, advice) = BY_CODE[cause].title, ADVICE[cause]
+        title, (means, advice) = f"{BY_CODE[cause].title} ({cause})", ADVICE[cause]
         commands = [*dict.fromkeys(_READING_COMMAND.findall(advice)), f"epochgate explain {cause}"]
     elif cause in _RUNBOOKS and (runbook := catalog.find(_RUNBOOKS[cause])):
         title = "No new report" if cause == SILENT else "The report names no reason"
@@ -35,7 +35,7 @@ def explain(cause: str) -> dict[str, object]:
         )
         advice, commands = "If this lasts longer than a few seconds, ask the fleet.", [_FLEET]
     else:
-        title = "Unknown reason code"
+        title = f"Unknown reason code ({cause})"
         means = "The sidecar is probably a newer version than this console."
         advice, commands = "Run this command in its pod.", [f"epochgate explain {cause}"]
     return {"cause": cause, "title": title, "means": means, "advice": advice, "commands": commands}

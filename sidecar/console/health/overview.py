@@ -10,7 +10,6 @@ from sidecar.console.health.census import Entry
 from sidecar.console.health.monitor import Monitor, Observation
 from sidecar.console.server.context import Context
 from sidecar.core.decision import faults
-from sidecar.core.objects.halt import Order
 from sidecar.fleet_view import problems
 from sidecar.fleet_view.names import list_names
 
@@ -48,7 +47,7 @@ def describe_fleet(
         else None,
         "epoch": view.epoch and view.epoch.seq,
         "figures": observation and history.sample(observation.sightings, 0)._asdict(),
-        "halts": [_describe_halt(context, halt, entries) for halt in view.orders.active],
+        "halts": _describe_halts(context, entries),
         "causes": causes,
         "shared_cause": _shared_cause(entries, found),
         "warnings": [advice.warning(text) for text in _first(warnings)],
@@ -134,16 +133,25 @@ def _shared_cause(entries: Sequence[Entry], found: Sequence[str]) -> dict[str, o
     return {**advice.explain(code), "because": [advice.warning(text) for text in because]}
 
 
-def _describe_halt(context: Context, halt: Order, entries: Sequence[Entry]) -> dict[str, object]:
-    body = halt.body
-    return {
-        "id": body.halt_id,
-        "scope": body.scope.kind,
-        "value": body.scope.value,
-        "reason": context.hidden.reason(body.reason),
-        "issued_ms": body.issued_at,
-        "stops": sum(census.stops(halt, one.instance) for one in entries if one.kind != "ended"),
-    }
+def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str, object]]:
+    """Return the halts in force, first those that close the most gates."""
+    instances = [entry.instance for entry in entries if entry.kind != "ended"]
+    counted = [
+        (sum(census.stops(halt, one) for one in instances), halt.body)
+        for halt in context.peers.view.orders.active
+    ]
+    halts: list[dict[str, object]] = []
+    for stops, body in sorted(counted, key=lambda pair: -pair[0]):
+        kind, value = body.scope.kind, body.scope.value
+        effect = f"It applies to {stops:,} instance{'s' * (stops != 1)}."
+        if value and kind in ("route", "model", "tenant"):
+            effect = "The gates stay open, and deny the requests that match."
+        halts.append({
+            "id": body.halt_id, "issued_ms": body.issued_at, "stops": stops, "effect": effect,
+            "title": f"A halt stops {f'{kind} {value}' if value else 'the whole fleet'}.",
+            "reason": context.hidden.reason(body.reason),
+        })  # fmt: skip
+    return halts
 
 
 def _ignored_halts(entries: Sequence[Entry]) -> Iterator[str]:

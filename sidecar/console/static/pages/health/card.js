@@ -14,22 +14,19 @@ export const eight = (names, result) => h("ol", { class: "eight" }, names.map((n
 }));
 
 function signedReport({ by, why, body, signers }) {
-  const digest = (value) => (value ? hash(value) : "none");
-  return part("Its signed report", mark(by), why ?? [facts(
+  return part("Its signed report", mark(by), why ?? facts(
     ["Says", [body.state, ...body.reasons].join(" ")],
     ["Signed", time(body.sent_at)],
     ["Lease then", duration(body.lease_ms_left)],
-    ["Beat", body.beat ? `${count(body.beat.seq)} of ${body.beat.issuer.slice(0, 16)}` : "none"],
     ["Epoch", body.epoch ? h("a", { href: link("governance", { epoch: body.epoch.seq }) }, body.epoch.seq) : "none"],
-    ["Policy", digest(body.policy_sha256)],
+    ["Policy", body.policy_sha256 ? hash(body.policy_sha256) : "none"],
     ["Service", [h("a", { href: link("governance", { service: body.service }) }, body.service), ` in ${body.region}`]],
     ["Version", body.build],
     ["Checkpoint", body.audit ? `covers ${count(body.audit.size)} records` : "not reported"],
-    ["Key", hash(signers[0])],
-  ), h("p", { class: "small soft gap" }, "An instance signs with its own key, whose ID ends its name.")]);
+    ["Its own key", hash(signers[0])]));
 }
 
-export function card({ chosen, rows, detail: loaded, validation_names: names }) {
+export function card({ chosen, rows, instance: loaded, validation_names: names }) {
   const row = rows.find(({ name }) => name === chosen);
   const detail = loaded?.name === chosen ? loaded : {};
   const result = (index) => {
@@ -47,8 +44,7 @@ export function card({ chosen, rows, detail: loaded, validation_names: names }) 
           ["Audit backlog", backlog(row.audit_backlog)],
           row.notes.length > 0 && ["Differs", row.notes.join(", ")],
           detail.faults?.length > 0 && ["At fault", detail.faults.join(", ")],
-          detail.recent && ["Denied", `${count(detail.recent.denied)} of ${count(detail.recent.requests)} requests `
-            + `in ${duration(detail.recent.ms)}`]),
+          detail.recent && ["Denied lately", `${count(detail.recent.denied)} of ${count(detail.recent.requests)}`]),
       ]),
     row && detail.signed && signedReport(detail.signed));
 }

@@ -10,13 +10,12 @@ const NAMED_MAX = 3;
 
 // The server's texts mark commands and settings with backticks.
 const prose = (text) => h("p", null, text.split("`").map((piece, at) => (at % 2 ? h("code", null, piece) : piece)));
-const titleOf = ({ title, cause }) => (/^EG/.test(cause) ? `${title} (${cause})` : title);
 const warning = (one) => [prose(one.text), one.command && command(one.command)];
 
 /** A cause with its advice. Only the first of several is open. */
 export const explanation = (one, index, ...more) =>
   h("details", { class: "cause", "data-key": one.cause, open: !index },
-    h("summary", null, h("b", null, titleOf(one)), one.count && ` in ${plural(one.count, "instance")}`),
+    h("summary", null, h("b", null, one.title), one.count && ` in ${plural(one.count, "instance")}`),
     more, one.faults?.length > 0 && h("p", null, `At fault: ${one.faults.join(", ")}.`),
     prose(one.means), h("h3", null, "What to do"), prose(one.advice), one.commands.map(command));
 
@@ -38,16 +37,13 @@ export const warnings = (fleet) => fleet.warnings.length > 0
   && part("Warnings", null, h("div", { class: "cause" }, fleet.warnings.map(warning)));
 
 export function notices({ halts, shared_cause: shared, failure }) {
-  const halt = (one) => notice("closed",
-    one.scope === "global" ? "A halt stops the whole fleet." : `A halt stops ${one.scope} ${one.value}.`,
-    h("p", null, `“${one.reason}” Signed at `, time(one.issued_ms), ". ",
-      one.stops ? `It closes ${plural(one.stops, "gate")}. ` : "It denies only the requests that match. ",
-      h("a", { href: "governance" }, "See who signed it, and how to clear it.")));
+  const halt = (one) => notice("closed", one.title, h("p", null, `“${one.reason}” Signed at `, time(one.issued_ms),
+    `. ${one.effect} `, h("a", { href: "governance" }, "See who signed it.")));
   const more = halts.length - NAMED_MAX;
   return [
-    halts.toSorted((a, b) => b.stops - a.stops).slice(0, NAMED_MAX).map(halt),
+    halts.slice(0, NAMED_MAX).map(halt),
     more > 0 && h("a", { href: "governance" }, plural(more, "more halt")),
-    shared && !halts.some(({ stops }) => stops) && notice("closed", `No instance serves: ${titleOf(shared)}.`,
+    shared && !halts[0]?.stops && notice("closed", `No instance serves: ${shared.title}.`,
       shared.because.length ? shared.because.map(warning) : prose(shared.means)),
     failure && part("The console cannot read the reports", null, h("p", null, failure)),
   ];

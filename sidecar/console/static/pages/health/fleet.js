@@ -40,8 +40,7 @@ export function lastHour({ samples, figures, rows, at_ms: endMs }) {
       h("small", { class: "soft" }, range));
   };
   return reported("Last hour", h("div", { class: "small4" }, CHARTS.map(chart)),
-    note("From ", time(startMs), " to ", time(endMs), ". The backlog is a lower bound, because reports "
-      + "name the newest checkpoint, but not the records after it."));
+    note("From ", time(startMs), " to ", time(endMs), ". Reports give only a lower bound of the backlog."));
 }
 
 export const peers = ({ peers: all, quorum }) => reported("Peers",
@@ -81,7 +80,7 @@ export const validations = ({ rows, validation_names: names }) => reported("The 
   }));
 
 export const differences = ({ differences: all }) => reported("What differs",
-  facts(...all.map(({ what, service, values, others }) => [what[0].toUpperCase() + what.slice(1), [
+  facts(...all.map(({ what, service, values, others }) => [what, [
     service && `${service}: `, values.map(([value, n]) => `${value} in ${others ? count(n) : "all"}`).join("; "), " ",
     others > 0 && h("a", { class: "late", href: link("health", { note: what, service }) }, "Show"),
   ]])),

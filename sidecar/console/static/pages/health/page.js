@@ -20,10 +20,10 @@ export function mount(root, signal) {
   const loading = new Set();
   let newest, lastRead, frame, chosen;
 
-  async function load(key, path, query, use = (answer) => answer) {
+  async function load(key, query, use = (answer) => answer) {
     if (loading.has(key)) return;
     loading.add(key);
-    state[key] = await getJson(path, query, signal).then(use, (error) => ({ ...query, error: error.message }));
+    state[key] = await getJson(`health/${key}`, query, signal).then(use, (error) => ({ ...query, error: error.message }));
     loading.delete(key);
     redraw();
   }
@@ -33,8 +33,8 @@ export function mount(root, signal) {
     const only = newest?.instances.length === 1 && newest.instances[0][0];
     const name = (state.chosen = instance ?? only);
     const verify = async (detail) => ({ ...detail, name, signed: await checks.report(detail.report, name) });
-    if (name && !(isStale() && state.detail?.name === name)) load("detail", "health/instance", { name }, verify);
-    if (/^EG/.test(reason) && state.reason?.cause !== reason) load("reason", "health/reason", { code: reason });
+    if (name && !(isStale() && state.instance?.name === name)) load("instance", { name }, verify);
+    if (/^EG/.test(reason) && state.reason?.cause !== reason) load("reason", { code: reason });
   }
 
   function redraw() {
@@ -57,7 +57,7 @@ export function mount(root, signal) {
     loadDetails();
     redraw();
   }, signal);
-  const loadHistory = () => load("history", "health/history", {}, ({ samples }) => (state.samples = samples));
+  const loadHistory = () => load("history", {}, ({ samples }) => (state.samples = samples));
   let ticks = 0;
   const timer = setInterval(() => {
     const ageMs = serverNow() - newest?.at_ms;
@@ -66,7 +66,7 @@ export function mount(root, signal) {
   }, 250);
   signal.addEventListener("abort", () => clearInterval(timer));
   loadHistory();
-  render(root, blank("Reading the reports of all instances.", h("p", null, "Each must report once more to count.")));
+  render(root, blank("Reading the reports of all instances."));
   return () => {
     loadDetails();
     redraw();

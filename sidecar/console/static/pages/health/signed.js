@@ -3,14 +3,13 @@
 import { getJson, serverNow, sources } from "../../lib/api.js";
 import { fromBase64 } from "../../verify/bytes.js";
 import { openBeat, openReport } from "../../verify/objects.js";
-import { openServerTrust, trustChanges } from "../../verify/remembered.js";
+import { openServerTrust } from "../../verify/remembered.js";
 import { whyNotVerifiable } from "../../verify/signatures.js";
 
 const BATCH = 20; // reports between two pauses, in which the page can be drawn
 
 export function verifier(redraw, signal) {
   const unable = whyNotVerifiable();
-  let trustVersion;
 
   async function attempt(verify) {
     const why = await unable;
@@ -30,8 +29,8 @@ export function verifier(redraw, signal) {
     trust: {},
     byAuthority: new Map(),
     async beats(authorities) {
-      const version = authorities.map(({ trust }) => trust).join();
-      if (trustVersion !== (trustVersion = version) || !checks.trust.by) checks.trust = await attempt(openTrust);
+      const version = authorities[0]?.trust;
+      if (checks.trust.version !== version) checks.trust = { ...(await attempt(openTrust)), version };
       const { trust } = checks.trust;
       const open = async ({ name, beat }) => {
         const opened = await openBeat(fromBase64(beat), [trust], serverNow());
@@ -40,6 +39,7 @@ export function verifier(redraw, signal) {
       for (const one of authorities) {
         checks.byAuthority.set(one.name, one.beat && (trust ? await attempt(() => open(one)) : checks.trust));
       }
+      if (checks.trust.by === "unchecked") delete checks.trust.version; // the request may have failed
       checks.isReady = true;
       redraw();
     },
@@ -65,6 +65,5 @@ export function verifier(redraw, signal) {
       redraw();
     },
   };
-  trustChanges.addEventListener("change", () => (checks.trust = {}), { signal });
   return checks;
 }
