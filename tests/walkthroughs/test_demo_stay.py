@@ -8,12 +8,12 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from urllib.error import HTTPError
 from urllib.request import Request, urlopen
 
 import pytest
 import yaml
 
-from sidecar.cli.local_fleet.fleet import run_command
 from tests.console.demo.launch import launched
 
 
@@ -87,6 +87,18 @@ def until_group_is_empty(group):
     pytest.fail("a process of the demo still runs")
 
 
+def is_permitted(url):
+    try:
+        urlopen(url, timeout=60).close()
+    except HTTPError as denial:
+        denial.close()
+    except OSError:
+        pass
+    else:
+        return True
+    return False
+
+
 def test_faults_are_undone_if_the_controls_end(tmp_path):
     with launched(tmp_path) as demo:
         for action in ("kill", "silence"):
@@ -94,6 +106,5 @@ def test_faults_are_undone_if_the_controls_end(tmp_path):
         for child in children(demo.process.pid):
             if "demo.controls" in Path(f"/proc/{child}/cmdline").read_text():
                 os.kill(child, signal.SIGKILL)
-        wait = ("wait", "--url", demo.status_url, "--timeout", "60s")
-        assert run_command(tmp_path, *wait).status == 0
+        demo.process.wait_for("an open gate", lambda: is_permitted(f"{demo.gate_url}/v1/models"))
         assert any("warning: controls has ended" in line for line in demo.process.lines())

@@ -15,7 +15,9 @@ from sidecar.core.request import parent_decision
 
 TIMING = Timing(ttl=2000, skew=250, interval=200, publish=100, poll=100, timeout=200)
 PARENT_KEY = "parent.key"
-POLICY_WITH_PARENTS = POLICY.replace("  rules:\n", "  parent: {maxAge: 5m}\n  rules:\n")
+POLICY_WITH_PARENTS = POLICY.replace(
+    "  rules:\n", "  parent: {maxAge: 5m, required: false}\n  rules:\n"
+)
 
 
 class DemoFleet(Fleet):
