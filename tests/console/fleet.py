@@ -16,8 +16,8 @@ from tests.integration.forks import forked_fleets
 DOMAIN = "prod"
 SERVICES = ("planner", "search")
 # Leases survive a busy machine. A test that waits for the end of a lease uses SHORT_LEASES.
-LONG_LEASES = Timing(ttl=30_000, skew=1000, interval=250, publish=1000, poll=200, timeout=3000)
-SHORT_LEASES = Timing(ttl=3000, skew=250, interval=200, publish=200, poll=200, timeout=500)
+LONG_LEASES = Timing(ttl=30_000, skew=1000, interval=400, publish=200, poll=200, timeout=3000)
+SHORT_LEASES = Timing(ttl=3000, skew=250, interval=300, publish=150, poll=200, timeout=500)
 CHAT, DENIED = "/v1/chat/completions", "/v1/admin"
 SHARED_KEY = bytes(range(32))  # for parent decisions, and for the digests of subjects
 REQUEST_S = 30

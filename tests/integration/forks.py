@@ -20,7 +20,7 @@ import socket
 import subprocess
 import sys
 import tempfile
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from importlib import import_module
 from pathlib import Path
 
@@ -130,11 +130,10 @@ def forked_fleets(*modules):
                 file.seek(0)
             return fleet.Finished(status, output.read().decode(), errors.read().decode())
 
-    with pytest.MonkeyPatch.context() as patch:
+    with closing(forks), pytest.MonkeyPatch.context() as patch:
         patch.setattr(processes, "spawn", spawn_fork)
         patch.setattr(fleet, "run_command", run_fork)
         yield
-    forks.close()
 
 
 def _start(request, output, errors, channel):
