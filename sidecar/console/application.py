@@ -2,12 +2,14 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from importlib import import_module
-from pathlib import Path
 
 from aiohttp import web
 
 from sidecar import __version__
+from sidecar.console.governance import part as governance
+from sidecar.console.health import part as health
+from sidecar.console.lineage import part as lineage
+from sidecar.console.proofs import part as proofs
 from sidecar.console.server import pages, sources
 from sidecar.console.server.access import Access
 from sidecar.console.server.context import Context, Part
@@ -18,11 +20,7 @@ from sidecar.telemetry import status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
 
-PARTS: Sequence[Callable[[Context], Part]] = tuple(
-    import_module(f"sidecar.console.{name}.part").build
-    for name in ("health", "governance", "lineage", "proofs")
-    if (Path(__file__).parent / name / "part.py").exists()
-)
+PARTS = (health.build, governance.build, lineage.build, proofs.build)
 
 
 class Console:
