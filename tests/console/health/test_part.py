@@ -19,7 +19,7 @@ ALL_SERVE = "2 of 2 instances serve."
 @pytest.fixture(scope="module")
 def fleet_options():
     # Long enough for a busy machine, but short enough to wait for the end of a lease once.
-    timing = Timing(ttl=5000, skew=500, interval=250, publish=500, poll=200, timeout=1000)
+    timing = Timing(ttl=5000, skew=500, interval=400, publish=200, poll=200, timeout=1000)
     return {"timing": timing}
 
 
