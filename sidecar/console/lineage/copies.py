@@ -49,7 +49,7 @@ class Location:
 
 def find_indexed(connection: sqlite3.Connection, decision_id: str) -> list[Location]:
     """Return the decision from each folder in which the index has it; the longest log is first."""
-    locations = []
+    locations: list[Location] = []
     for n, raw_folder, number, _ in connection.execute(_FIND, (decision_id,)).fetchall():
         folder = Path(os.fsdecode(raw_folder))
         with contextlib.suppress(OSError), (folder / segments.name(number)).open("rb") as file:

@@ -13,6 +13,7 @@ from sidecar.console.lineage.database import key
 PAGE = 50
 COUNT_MAX = 10_000  # more matches are not counted
 
+_ROW = "SELECT * FROM decisions WHERE n = ?"
 _KEYED = ("parent", "trace", "subject", "tenant", "route", "instance")
 _TERMS = {
     **{name: f"{name}_key = :{name}_key AND {name} = :{name}" for name in _KEYED},
@@ -81,8 +82,8 @@ def search(
 
 def read_row(connection: sqlite3.Connection, n: int) -> sqlite3.Row:
     """Return all columns of the decision with a key."""
-    row: sqlite3.Row | None
-    if (row := connection.execute("SELECT * FROM decisions WHERE n = ?", (n,)).fetchone()) is None:
+    row: sqlite3.Row | None = connection.execute(_ROW, (n,)).fetchone()
+    if row is None:
         raise sqlite3.DatabaseError("an index names a row that does not exist")
     return row
 
