@@ -26,7 +26,7 @@ _DECISIONS = {"permit": "permit", "permitted": "permit", "deny": "deny", "denied
 _ALIASES = {
     "traceparent": "trace", "trace_id": "trace", "decision_id": "id", "request": "id",
     "x-epochgate-decision-id": "id", "x-epochgate-reason": "reason", "parent_id": "parent",
-    "subject_h": "subject", "tenant_h": "tenant", "inst": "instance",
+    "subject_h": "subject", "tenant_h": "tenant",
 }  # fmt: skip
 
 

@@ -1,6 +1,8 @@
 """Adds the decisions of segments to the index, and removes them. The caller commits."""
 
+import functools
 import os
+import re
 import sqlite3
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -99,11 +101,18 @@ def _columns(
     entry: DecisionRecord, checksum: int, outcome: OutcomeRecord | None
 ) -> Iterable[object]:
     tenant = entry.tenant_h if isinstance(entry.tenant_h, str) else None
-    texts = (entry.parent_id, entry.trace_id, entry.subject_h, tenant, entry.route, entry.inst)
+    instance = _instance(entry.inst)
+    texts = (entry.parent_id, entry.trace_id, entry.subject_h, tenant, entry.route, instance)
     return (
         entry.decision_id, checksum, entry.ts, int(entry.decision == "deny"), entry.reason,
         entry.method, entry.path, *texts, *map(key, texts), *_outcome_columns(outcome),
     )  # fmt: skip
+
+
+@functools.lru_cache(maxsize=64)
+def _instance(log_name: str) -> str:
+    """Return the instance in a name such as `epochgate/prod/INSTANCE-worker-0`."""
+    return re.sub(r"\Aepochgate/[^/]+/|-worker-[0-9]+\Z", "", log_name)
 
 
 def _outcome_columns(outcome: OutcomeRecord | None) -> Iterable[object]:

@@ -69,6 +69,15 @@ def test_a_reason_also_finds_the_request_that_it_has_ended(logs):
     assert logs.ids("EG901") == [aborted]
 
 
+def test_an_instance_includes_its_workers(logs):
+    name = "chat-876ce96b7a5883a4"
+    for suffix in ("", "-worker-0", "-worker-12"):
+        logs.writer().decide(1, inst=f"epochgate/prod/{name}{suffix}")
+    logs.writer().decide(1)
+    logs.update()
+    assert len(logs.ids(name)) == 3
+
+
 def test_texts_with_the_same_checksum_are_told_apart(logs):
     assert database.key("plumless") == database.key("buckeroo")
     wanted = logs.writer().decide(1, route="plumless").decision_id
