@@ -1,10 +1,9 @@
 """Builds the value of the topic `health`, and the details of one instance."""
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from sidecar.authority.fleet import SILENT
-from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.console.health import advice, census, connections, differences, history, validations
 from sidecar.console.health.census import Entry
 from sidecar.console.health.monitor import Monitor, Observation
@@ -38,18 +37,15 @@ def describe_fleet(
     warnings = [*_ignored_halts(entries), *found, *problems.list_failing_workers(live)]
     warnings += _own_warnings(context, observation)
     causes = _group_causes(entries)
-    is_unread = len(monitor.failures) == len(context.peers.statuses)
     return {
         **census.count(entries),
         "at_ms": observation and observation.at.wall,
-        "failure": explain_failures(monitor.failures).partition("); ")[0][1:]
-        if is_unread
-        else None,
+        "failure": _describe_failure(context, monitor.failures),
         "epoch": view.epoch and view.epoch.seq,
         "figures": observation and history.sample(observation.sightings, 0)._asdict(),
         "halts": _describe_halts(context, entries),
         "causes": causes,
-        "shared_cause": _shared_cause(entries, found),
+        "shared_cause": shared_cause(entries, found),
         "warnings": [advice.warning(text) for text in _first(warnings)],
         "differences": [one.as_json() for one in comparisons[:COMPARISONS_MAX]],
         "quorum": view.trust.body.quorum.r,
@@ -120,17 +116,24 @@ def _group_causes(entries: Sequence[Entry]) -> list[dict[str, object]]:
     return causes
 
 
-def _shared_cause(entries: Sequence[Entry], found: Sequence[str]) -> dict[str, object] | None:
-    """Return the reason that all closed gates have, if no instance serves."""
+def shared_cause(entries: Sequence[Entry], found: Sequence[str]) -> dict[str, object] | None:
+    """Return the reason that all closed gates have, if none serves and most are closed."""
     closed = [set(entry.instance.reasons) for entry in entries if entry.kind == "closed"]
-    if not closed or any(entry.kind == "serving" for entry in entries):
+    counts = census.count(entries)
+    if counts["serving"] or 2 * len(closed) <= counts["total"]:
         return None
     code = problems.main_reason(sorted(set.intersection(*closed)))
     if not code:
         return None
     # A lost lease says little, so the authorities, clocks and peers that explain it are named.
     because = found[:FAULTS_MAX] if code in problems.CONSEQUENCES else []
-    return {**advice.explain(code), "because": [advice.warning(text) for text in because]}
+    explanation = advice.explain(code)
+    serves = "serves" if len(closed) == counts["total"] else "is known to serve"
+    return {
+        **explanation,
+        "headline": f"No instance {serves}: {explanation['title']}.",
+        "because": [advice.warning(text) for text in because],
+    }
 
 
 def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str, object]]:
@@ -152,6 +155,16 @@ def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str
             "reason": context.hidden.reason(body.reason),
         })  # fmt: skip
     return halts
+
+
+def _describe_failure(context: Context, failures: Mapping[str, str]) -> str | None:
+    if len(failures) < len(context.peers.statuses):
+        return None
+    results = "; ".join(f"{peer}: {result}" for peer, result in failures.items())
+    return (
+        f"No peer returns the reports ({results}). The sidecars may still serve. Check that the "
+        "peers run, and check their addresses and users in the console's configuration."
+    )
 
 
 def _ignored_halts(entries: Sequence[Entry]) -> Iterator[str]:

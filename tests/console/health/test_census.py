@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from sidecar.console.health import advice, census, differences, validations
+from sidecar.console.health import advice, census, differences, overview, validations
 from sidecar.console.health.history import SPAN_MS, STEP_MS, History, Sample, sample
 from sidecar.console.health.reading import read_reports
 from sidecar.core.objects.halt import OrderSet, Scope
@@ -170,3 +170,20 @@ async def test_a_peer_that_hangs_or_fails_does_not_hold_back_the_others():
     replies = await asyncio.wait_for(read_reports(peers, "test", 2, now()), 30)
     assert replies.by_peer == {"a": (b"1",), "b": ()}
     assert sorted(replies.failures) == ["c", "d"]
+
+
+@pytest.mark.parametrize(
+    ("changes", "headline"),
+    [
+        (
+            [closed("EG102", "EG801"), closed("EG102")],
+            "No instance serves: Lease has expired (EG102).",
+        ),
+        ([closed("EG702"), closed("EG205")], None),
+        ([closed("EG205"), closed("EG205"), {}], None),
+        ([closed("EG205"), {"lease_ms_left": 0}], None),
+    ],
+)
+def test_a_cause_is_shared_only_if_none_serves_and_most_are_closed_by_it(changes, headline):
+    shared = overview.shared_cause(fleet_of(*changes), [])
+    assert (shared and shared["headline"]) == headline

@@ -43,9 +43,9 @@ def test_two_clicks_lead_from_one_red_square_among_1000_to_the_command(page, fle
         ])  # fmt: skip
         expect(page.locator(".field [data-is='closed']")).to_have_count(51)
         page.get_by_role("link", name="table", exact=True).click()
-        expect(page.locator(".rows .badge[data-is='contained']")).to_have_count(40)
+        expect(page.locator(".members .badge[data-is='contained']")).to_have_count(40)
         page.get_by_role("link", name="Next").click()
-        expect(page.locator(".rows .badge[data-is='contained']")).to_have_count(11)
+        expect(page.locator(".members .badge[data-is='contained']")).to_have_count(11)
 
 
 def test_3000_instances_of_500_services_are_listed_by_service_with_the_worst_first(page, fleet):
@@ -54,7 +54,7 @@ def test_3000_instances_of_500_services_are_listed_by_service_with_the_worst_fir
     reports.instances[321].close()
     with reports.publishing():
         expect(visit(page, fleet)).to_have_text("2,999 of 3,000 instances serve. 1 is closed.")
-        first = page.locator(".rows tbody tr").first
+        first = page.locator(".members tbody tr").first
         expect(first).to_have_text("service-3215 serving, 1 closedEG205")
         first.get_by_role("link").click()
         expect(part(page, "6 of 3,000 instances").locator("tbody tr")).to_have_count(6)

@@ -43,9 +43,7 @@ def test_beat_and_reports_are_verified_and_changed_ones_are_not(page, fleet):
     expect(visit(page, fleet, f"?instance={name}")).to_have_text(ALL_SERVE)
     signed = part(page, "Its signed report")
     expect(signed).to_contain_text(re.compile("verified here.*running"))
-    expect(part(page, "Authorities")).to_contain_text(
-        re.compile("of 2 reports, 0 diverged verified here")
-    )
+    expect(part(page, "Authorities")).to_contain_text(re.compile("covers 2 reports verified here"))
     expect(page.locator(".head")).to_contain_text("reported by this server")
     page.get_by_role("button", name="Verify all reports").click()
     expect(part(page, "Instances")).to_contain_text('2 signed reports, of which 2 said "running"')
@@ -75,6 +73,7 @@ def test_a_halt_shows_with_its_reason_as_text(page, fleet):
         expect(page.locator("#page .notice")).to_contain_text("A halt stops service search.")
         expect(page.locator("#page .notice")).to_contain_text(hostile.MARKUP)
         expect(verdict).to_have_text("1 of 2 instances serves. 1 is closed.")
+        expect(page.locator(".members .badge[data-is='halted']")).to_have_count(1)
         expect(part(page, "Causes")).to_contain_text("epochgate explain EG902")
         assert fleet.api("summary") == {"total": 2, "serving": 1, "closed": 1, "halts": 1}
         page.set_viewport_size(NARROW)
@@ -132,7 +131,7 @@ def test_a_killed_sidecar_is_not_known_and_hidden_reasons_are_not_sent(page, fle
     expect(page.locator("#card")).to_contain_text("epochgate explain silent-sidecar")
     expect(page.locator("#card .eight [data-is='?']")).to_have_count(8)
     assert (rows(fleet)[name]["kind"], rows(fleet)[name]["lease_left_ms"]) == ("unknown", None)
-    fleet.halt("a secret", "route:chat")
+    fleet.halt("a secret", "route:model")
     value = fleet.wait_until(lambda: (value := fleet.api("health"))["halts"] and value)
     assert value["halts"][0]["reason"] == "(hidden)"
     assert "secret" not in json.dumps(value)

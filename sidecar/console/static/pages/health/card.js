@@ -20,7 +20,7 @@ function signedReport({ by, why, body, signers }) {
     ["Lease then", duration(body.lease_ms_left)],
     ["Epoch", body.epoch ? h("a", { href: link("governance", { epoch: body.epoch.seq }) }, body.epoch.seq) : "none"],
     ["Policy", body.policy_sha256 ? hash(body.policy_sha256) : "none"],
-    ["Service", [h("a", { href: link("governance", { service: body.service }) }, body.service), ` in ${body.region}`]],
+    ["Service", [h("a", { href: link("governance", { service: body.service }) }, body.service), `, region ${body.region}`]],
     ["Version", body.build],
     ["Checkpoint", body.audit ? `covers ${count(body.audit.size)} records` : "not reported"],
     ["Its own key", hash(signers[0])]));

@@ -43,7 +43,7 @@ export function notices({ halts, shared_cause: shared, failure }) {
   return [
     halts.slice(0, NAMED_MAX).map(halt),
     more > 0 && h("a", { href: "governance" }, plural(more, "more halt")),
-    shared && !halts[0]?.stops && notice("closed", `No instance serves: ${shared.title}.`,
+    shared && !halts[0]?.stops && notice("closed", shared.headline,
       shared.because.length ? shared.because.map(warning) : prose(shared.means)),
     failure && part("The console cannot read the reports", null, h("p", null, failure)),
   ];

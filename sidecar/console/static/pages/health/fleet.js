@@ -1,4 +1,4 @@
-// The parts about the whole fleet: last hour, peers, authorities, validations and differences.
+// The parts about the whole fleet.
 
 import { link } from "../../lib/address.js";
 import { serverNow } from "../../lib/api.js";
@@ -8,7 +8,7 @@ import { facts, hash, mark, part, table, time } from "../../lib/parts.js";
 import { eight } from "./card.js";
 import { backlog, tableRow as row, tally } from "./instances.js";
 
-const GAP_MS = 90e3; // without a sample for this long, the console could not read the fleet
+const GAP_MS = 90e3; // a sample is not drawn for longer
 const CHARTS = [
   ["Serving", "serving", count], ["Shortest lease", "shortest_lease_ms", duration],
   ["Denied per second", "denied_per_second", count], ["Audit backlog", "audit_backlog", backlog],
@@ -28,7 +28,7 @@ export function lastHour({ samples, figures, rows, at_ms: endMs }) {
     const y = (value) => (30 - (29 * value) / top).toFixed(1);
     const steps = (shape) => samples.map((one, index) => one[key] === null ? ""
       : shape(one, x(one.at_ms), x(Math.min(samples[index + 1]?.at_ms ?? endMs, one.at_ms + GAP_MS)))).join("");
-    const range = values.length ? `${text(Math.min(...values))} to ${text(Math.max(...values))}` : "no data";
+    const range = values.length && new Set([Math.min(...values), Math.max(...values)].map(text));
     return h("figure", null, h("header", null, title, h("b", null, now[key] === null ? "none" : text(now[key]))),
       h("svg", { class: "chart", viewBox: "0 0 100 30", preserveAspectRatio: "none", "aria-hidden": "true" },
         h("path", { class: "below", d: steps((one, a, b) => `M${a} 30V${y(one[key])}H${b}V30`) }),
@@ -37,7 +37,7 @@ export function lastHour({ samples, figures, rows, at_ms: endMs }) {
           class: "shut", d: steps((one, a, b) => `M${a} ${y(one.total)}V${y(one.serving)}H${b}V${y(one.total)}`),
         }),
         h("path", { class: "axis", d: "M0 30H100" })),
-      h("small", { class: "soft" }, range));
+      h("small", { class: "soft" }, range ? [...range].join(" to ") : "no data"));
   };
   return reported("Last hour", h("div", { class: "small4" }, CHARTS.map(chart)),
     note("From ", time(startMs), " to ", time(endMs), ". Reports give only a lower bound of the backlog."));
@@ -54,9 +54,8 @@ export const peers = ({ peers: all, quorum }) => reported("Peers",
 function beat(signed) {
   if (!signed) return "none";
   const { by, why, body } = signed;
-  return [why ?? `${count(body.seq)}, ${duration(serverNow() - body.issued_at)} old: epoch ${body.epoch.seq}, `
-    + `${count(body.fleet.size)} of ${plural(body.fleet.expected, "report")}, ${count(body.fleet.diverged)} diverged`,
-  " ", mark(by)];
+  return [why ?? `${duration(serverNow() - body.issued_at)} old, for epoch ${body.epoch.seq}, `
+    + `covers ${plural(body.fleet.size, "report")}`, " ", mark(by)];
 }
 
 export function authorities({ authorities: all, public_ports: ports, checks }) {
@@ -81,7 +80,7 @@ export const validations = ({ rows, validation_names: names }) => reported("The 
 
 export const differences = ({ differences: all }) => reported("What differs",
   facts(...all.map(({ what, service, values, others }) => [what, [
-    service && `${service}: `, values.map(([value, n]) => `${value} in ${others ? count(n) : "all"}`).join("; "), " ",
+    service && `${service}: `, values.map(([value, n]) => `${value} on ${others ? plural(n, "instance") : "all"}`).join("; "), " ",
     others > 0 && h("a", { class: "late", href: link("health", { note: what, service }) }, "Show"),
   ]])),
   !all.some(({ service }) => service) && note("Policy, routes, code and files are the same within each service."));

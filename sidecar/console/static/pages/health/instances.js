@@ -15,9 +15,8 @@ const RANKS = Object.keys(KINDS);
 
 const look = (row) => (row.kind === "serving" && row.notes.length ? "differs" : row.kind);
 export const here = (changes) => link("health", { ...params(), ...changes });
-export const stateOf = (row) =>
-  badge(row.kind === "closed" && !/^(halted|quarantined)$/.test(row.state) ? "contained"
-    : row.kind === "serving" ? "running" : "starting", row.state);
+export const stateOf = ({ kind, state }) =>
+  badge({ serving: "running", closed: state === "halted" ? state : "contained" }[kind] ?? "starting", state);
 export const lease = (ms) => ms === null ? "not known" : h("span",
   { class: "lease", "data-out": !ms, style: { "--left": `${Math.min(100, (100 * ms) / sources().ttl_ms)}%` } },
   h("i"), h("b", null, duration(ms)));
@@ -112,7 +111,7 @@ function allReports({ all = {}, verifyAll }) {
 
 export function instances({ rows: all, checks }) {
   if (!all.length) {
-    return part("Instances", null, h("p", null, "A sidecar appears here a second after its start."),
+    return part("Instances", null, h("p", null, "A sidecar appears here when it starts."),
       command("epochgate run sidecar --config sidecar.yaml"));
   }
   const [rows, query] = [matching(all), params()];
@@ -132,7 +131,7 @@ export function instances({ rows: all, checks }) {
         `${name}: ${query[name]} ×`)),
       view === "squares" && h("ul", { class: "legend cells small soft" },
         RANKS.map((kind) => h("li", null, h("i", { "data-is": kind }), KINDS[kind])))),
-    h("div", { class: "rows" }, !rows.length ? "No instance matches."
+    h("div", { class: "members" }, !rows.length ? "No instance matches."
       : view === "squares" ? h("div", { class: "field", "data-key": "field", "data-keep": true })
       : (view === "table" ? asTable : asServices)(rows)),
     allReports(checks));

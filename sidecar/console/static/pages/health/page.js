@@ -28,13 +28,13 @@ export function mount(root, signal) {
     redraw();
   }
 
-  function loadDetails() {
+  function update() {
     const { instance, reason } = params();
-    const only = newest?.instances.length === 1 && newest.instances[0][0];
-    const name = (state.chosen = instance ?? only);
+    const name = (state.chosen = instance ?? (newest?.instances.length === 1 && newest.instances[0][0]));
     const verify = async (detail) => ({ ...detail, name, signed: await checks.report(detail.report, name) });
     if (name && !(isStale() && state.instance?.name === name)) load("instance", { name }, verify);
     if (/^EG/.test(reason) && state.reason?.cause !== reason) load("reason", { code: reason });
+    redraw();
   }
 
   function redraw() {
@@ -54,23 +54,18 @@ export function mount(root, signal) {
     if (value.at_ms !== newest?.at_ms) lastRead = value;
     newest = value;
     checks.beats(value.authorities);
-    loadDetails();
-    redraw();
+    update();
   }, signal);
   const loadHistory = () => load("history", {}, ({ samples }) => (state.samples = samples));
   let ticks = 0;
   const timer = setInterval(() => {
-    const ageMs = serverNow() - newest?.at_ms;
-    if (!isStale() && (!state.rows || state.rows.some((row) => hasEnded(row, ageMs)))) redraw();
+    if (!isStale() && state.rows?.some((row) => hasEnded(row, serverNow() - newest.at_ms)) !== false) redraw();
     if (++ticks % (state.samples.length ? 20 : 4) === 0 && !document.hidden) loadHistory();
   }, 250);
   signal.addEventListener("abort", () => clearInterval(timer));
   loadHistory();
   render(root, blank("Reading the reports of all instances."));
-  return () => {
-    loadDetails();
-    redraw();
-  };
+  return update;
 }
 
 /** Returns the instances as objects. One whose lease has ended since the read no longer counts as serving. */
@@ -83,8 +78,7 @@ function readRows({ columns, instances: lists }, ageMs) {
 }
 
 const unread = (fleet) => blank("The console cannot read the reports, so it knows nothing about the fleet.",
-  h("p", null, `${fleet.failure}. Check the peers in the console's configuration. The sidecars may still serve.`),
-  command("epochgate status --fleet"));
+  h("p", null, fleet.failure), command("epochgate status --fleet"));
 
 function verdict({ rows, at_ms: atMs }) {
   const { total, serving, closed, unknown } = tally(rows);
@@ -98,15 +92,15 @@ function verdict({ rows, at_ms: atMs }) {
 }
 
 function dashboard(fleet) {
-  const lease = fleet.figures.shortest_lease_ms;
+  const lease = fleet.serving > 0 && fleet.figures.shortest_lease_ms;
   const side = [fleet.chosen && card(fleet), causes(fleet), warnings(fleet)].filter(Boolean);
   return [
     head("Infrastructure Health", verdict(fleet), fleet.epoch ? `epoch ${fleet.epoch}` : "no epoch",
       lease && `shortest lease ${duration(lease)}`, mark("reported")),
-    h("div", { class: "stack notices" }, notices(fleet)),
+    h("div", { class: "stack" }, notices(fleet)),
     h("div", { class: "cols" },
       h("div", { class: "w8 stack" }, instances(fleet), lastHour(fleet), peers(fleet), authorities(fleet)),
       h("div", { class: "w4 stack loose" }, h("div", { class: "stack first" }, side),
-        fleet.rows.length > 1 && validations(fleet), fleet.rows.length > 0 && differences(fleet))),
+        fleet.rows.length > 0 && !fleet.chosen && validations(fleet), fleet.rows.length > 0 && differences(fleet))),
   ];
 }
