@@ -62,24 +62,17 @@ def check(record: DecisionRecord, provenance: Provenance, pinned: Trust) -> Find
             "the epoch: the record refers to none, or this file does not contain it"
         )
     else:
-        _check_epoch(
-            record,
-            record.epoch,
-            _verify_envelope(provenance.epoch, _Kind.EPOCH, chain, recorded_at),
-            provenance,
-            findings,
-        )
+        payload = _verify_envelope(provenance.epoch, _Kind.EPOCH, chain, recorded_at)
+        _check_domain("the epoch", epoch.parse(payload).predicate.domain, pinned)
+        _check_epoch(record, record.epoch, payload, provenance, findings)
     if record.beat is None or provenance.beat is None:
         findings.unchecked.append(
             "the beat: the record refers to none, or its log does not keep beats"
         )
     else:
-        _check_beat(
-            record,
-            record.beat,
-            _verify_envelope(provenance.beat, _Kind.BEAT, chain, recorded_at),
-            findings,
-        )
+        payload = _verify_envelope(provenance.beat, _Kind.BEAT, chain, recorded_at)
+        _check_domain("the beat", beat.parse(payload).body.domain, pinned)
+        _check_beat(record, record.beat, payload, findings)
     return findings
 
 
@@ -185,6 +178,13 @@ def _check_beat(
     statement = "the beat was valid when the decision was made, by the clock of the sidecar"
     expires = body.issued_at + body.ttl_ms
     (findings.checked if record.ts < expires else findings.unchecked).append(statement)
+
+
+def _check_domain(subject: str, domain: str, pinned: Trust) -> None:
+    # Two fleets may use the same keys, and no sidecar accepts an object of the other fleet.
+    if domain != pinned.domain:
+        detail = f"{subject} is for the domain {domain!r}, not {pinned.domain!r}"
+        raise ProtocolError(Reason.TYPE_CONFUSION, detail)
 
 
 def _check_same(subject: str, recorded: object, actual: object) -> None:

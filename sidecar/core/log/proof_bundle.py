@@ -120,6 +120,10 @@ def check(bundle: ProofBundle, keys: Mapping[str, NoteKey]) -> list[str]:
         raise ProtocolError(
             Reason.AUDIT_CHAIN_BREAK, "the decision ID does not match boot ID and index"
         )
+    # Otherwise one pod could sign a record in the name of another, with that service's policy.
+    if parsed.inst not in (signed.origin, signed.origin.rpartition("/")[2]):
+        detail = f"the record names the instance {parsed.inst[:128]!r}, but is in another log"
+        raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, detail)
     leaf = merkle.leaf_hash(bundle.raw)
     if not merkle.verify_inclusion(proof.index, signed.size, leaf, proof.hashes, signed.root):
         detail = "the proof does not match the record and the signed root"

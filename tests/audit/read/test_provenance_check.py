@@ -103,6 +103,13 @@ def test_an_envelope_without_valid_signatures_is_refused(which: str) -> None:
     assert error.detail.startswith(f"{which}: ")
 
 
+def test_an_epoch_or_beat_of_another_fleet_with_the_same_keys_is_refused() -> None:
+    staging = builders.make_trust(domain="staging")
+    assert "the epoch is for the domain 'test'" in refused(decided(), GROUNDS, staging).detail
+    error = refused(decided(epoch=None), GROUNDS, staging)
+    assert "the beat is for the domain 'test'" in error.detail
+
+
 def test_a_beat_in_the_place_of_an_epoch_is_refused() -> None:
     held = msgspec.structs.replace(GROUNDS, epoch=GROUNDS.beat)
     assert refused(decided(), held).reason in {Reason.TYPE_CONFUSION, Reason.KEY_UNKNOWN}

@@ -104,6 +104,12 @@ def test_a_decision_with_a_wrong_id_is_refused_even_if_signed() -> None:
     assert refused(made(2, lines)) is Reason.AUDIT_CHAIN_BREAK
 
 
+@pytest.mark.parametrize("inst", ["pod-2", "epochgate/test/pod-2", "epochgate/prod/pod-1", ""])
+def test_a_record_in_the_name_of_another_instance_is_refused_even_if_signed(inst: str) -> None:
+    assert refused(made(0, [line(0, inst=inst)])) is Reason.AUDIT_CHAIN_BREAK
+    assert proof_bundle.check(proof_bundle.parse(made(0, [line(0, inst=ORIGIN)])), KEYS)
+
+
 def test_without_the_key_of_the_log_nothing_is_verified() -> None:
     assert refused(made(0), {}) is Reason.KEY_UNKNOWN
 
