@@ -45,11 +45,11 @@ const MARK = { seq: COUNT, sha256: SHA }, TRUST_REF = { version: SEQ, sha256: SH
 const LOG_HEAD = { origin: TEXT, size: COUNT, root: SHA };
 const ROLE = { keyids: [SHA], threshold: range(1, 16) };
 
-export const ENVELOPE = { payload: STRING, payloadType: /^[\0-\x7f]*$/, signatures: [{ keyid: STRING, sig: STRING }] };
+export const ENVELOPE = { payload: STRING, payloadType: STRING, signatures: [{ keyid: STRING, sig: STRING }] };
 
 export const TRUST = {
-  _type: "urn:epochgate:trust:v1", domain: NAME, version: SEQ, prev_sha256: maybe(SHA), issued_at: COUNT,
-  expires: COUNT, keys: mapOf(SHA, { keytype: "ed25519", scheme: "ed25519", public: SHA, not_after: maybe(COUNT) }),
+  _type: STRING, domain: NAME, version: SEQ, prev_sha256: maybe(SHA), issued_at: COUNT,
+  expires: COUNT, keys: mapOf(SHA, { keytype: STRING, scheme: STRING, public: SHA, not_after: maybe(COUNT) }),
   roles: { root: ROLE, epoch: ROLE, beat: ROLE, halt: ROLE, resume: ROLE, log: ROLE, witness: ROLE },
   revoked: [{ keyid: SHA, reason: TEXT, at: COUNT }],
   floors: { epoch: maybe(MARK), beat: mapOf(SHA, COUNT), halt: COUNT },
@@ -103,8 +103,6 @@ export const REPORT = {
   },
   counters: mapOf(NAME, COUNT), audit: maybe(LOG_HEAD), region: NAME, service: NAME, build: TEXT,
 };
-
-export const REPORT_PROOF = { beat: SHA, report: SHA, index: COUNT, path: [SHA] };
 
 export const BUNDLE = {
   _type: "urn:epochgate:proof:v1", record: STRING, proof: STRING,

@@ -23,7 +23,7 @@ export function parseJson(data, maxBytes) {
 
 // What Python counts as white space.
 export const SPACE = "\\p{White_Space}\\x1c-\\x1f";
-export const strip = (text) => text.match(new RegExp(`[^${SPACE}](.*[^${SPACE}])?`, "su"))?.[0] ?? "";
+export const strip = (text) => text.replace(new RegExp(`^[${SPACE}]+|(?<![${SPACE}])[${SPACE}]+$`, "gu"), "");
 
 function fromUtf32(bytes, isLittle) {
   const view = new DataView(bytes.buffer);

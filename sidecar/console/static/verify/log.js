@@ -8,8 +8,6 @@ const KEY_LINE = new RegExp(`^([^${SPACE}+]+)\\+([0-9a-f]{8})\\+(.{44})$`, "u");
 const SIGNATURE_LINE = new RegExp(`^— ([^${SPACE}+]+) (.{8,})$`, "u");
 const DECIMAL = /^(0|[1-9]\d{0,18})$/;
 
-export const leafHash = (...pieces) => digestOf([0], ...pieces);
-
 /** Returns the root that a path leads to (null if its length is wrong), and its steps (RFC 9162, 2.1.3.2). */
 export async function climb(index, size, leaf, hashes) {
   const steps = [];
@@ -18,7 +16,7 @@ export async function climb(index, size, leaf, hashes) {
     if (index >= size || last <= 0n) return { root: null, steps };
     const isLeft = index % 2n === 1n || index === last;
     node = await digestOf([1], fromHex(isLeft ? sibling + node : node + sibling));
-    steps.push({ sibling, isLeft, node });
+    steps.push(node);
     while (isLeft && index && index % 2n === 0n) [index, last] = [index / 2n, last / 2n];
     [index, last] = [index / 2n, last / 2n];
   }

@@ -1,10 +1,9 @@
 // Epochs, beats, halts, reports and blobs (core/objects/). Each `open` function takes text or bytes and
 // returns `{body, sha256, role, signers, threshold}`, or throws a Refusal. None of them checks the age.
 
-import { digestOf, fromHex, need, toBytes } from "./bytes.js";
-import { BEAT, EPOCH, INDEX, ORDER, PART, REPORT, REPORT_PROOF, load } from "./formats.js";
+import { digestOf, need, toBytes } from "./bytes.js";
+import { BEAT, EPOCH, INDEX, ORDER, PART, REPORT, load } from "./formats.js";
 import { encodeJson } from "./json.js";
-import { climb, leafHash } from "./log.js";
 import { keyIdOf, parseEnvelope, signersOf } from "./signatures.js";
 import { countSigners } from "./trust.js";
 
@@ -12,7 +11,6 @@ const ownType = (name) => `application/vnd.epochgate.${name}.v1+json`;
 const needFleet = (body, domain) => need(body.domain === domain, "EG609", `It is for the fleet ${body.domain}.`);
 
 export const epochEnvelope = (raw) => parseEnvelope(raw, "application/vnd.in-toto+json", 65536);
-export const beatEnvelope = (raw) => parseEnvelope(raw, ownType("beat"), 16384);
 
 /** Tries the documents of a chain from the newest, and throws the error of the newest. */
 export async function countInChain(chain, envelope, role, atMs) {
@@ -63,7 +61,7 @@ export async function openEarlierEpoch(raw, later, chain) {
 
 /** Verifies a beat under any document of `chain`. Pass `[trust]` for a current beat. */
 export async function openBeat(raw, chain, atMs) {
-  const envelope = beatEnvelope(raw);
+  const envelope = parseEnvelope(raw, ownType("beat"), 16384);
   const signed = await countInChain(chain, envelope, "beat", atMs);
   const body = load(envelope.payload, BEAT, 16384);
   need(signed.signers.includes(body.issuer), "EG601", "The issuer that the beat names has not signed it.");
@@ -82,16 +80,13 @@ export async function openOrder(raw, trust, nowMs) {
   return { body, sha256: await digestOf(envelope.payload), ...signed };
 }
 
-/** Returns number and digest of verified orders, as `halts` in a beat has them, and the halts in force. */
+/** Returns the number and digest of verified orders, as the field `halts` of a beat has them. */
 export async function orderSet(orders) {
-  const unique = new Map(orders.map((order) => [order.sha256, order]));
-  const cleared = new Set(orders.map(({ body }) => body.clears));
-  const active = [...unique.values()]
-    .filter(({ body }) => body.action === "halt" && body.scope.kind !== "drill" && !cleared.has(body.halt_id));
-  return { seq: unique.size, sha256: await digestOf(encodeJson([...unique.keys()].sort())), active };
+  const digests = [...new Set(orders.map(({ sha256 }) => sha256))].sort();
+  return { seq: digests.length, sha256: await digestOf(encodeJson(digests)) };
 }
 
-/** Verifies a report with the key in it. Anybody can make such a key, so also see `checkCovered`. */
+/** Verifies a report with the key in it. Anybody can make such a key. */
 export async function openReport(raw, domain) {
   const envelope = parseEnvelope(raw, ownType("report"), 8192);
   const body = load(envelope.payload, REPORT, 8192);
@@ -101,15 +96,6 @@ export async function openReport(raw, domain) {
   const signers = await signersOf(envelope, new Map([[id, body.public]]));
   need(signers.length, "EG601", "The key in the report has not signed it.");
   return { body, sha256: await digestOf(envelope.payload), signers };
-}
-
-/** Throws unless the proof shows that a verified beat covers a verified report. */
-export async function checkCovered(rawProof, report, beat) {
-  const proof = load(rawProof, REPORT_PROOF, 4096);
-  const leaf = await leafHash("epochgate/report-leaf/v1\n", fromHex(report.sha256));
-  const { root } = await climb(BigInt(proof.index), BigInt(beat.body.fleet.size), leaf, proof.path);
-  const isNamed = proof.report === report.sha256 && proof.beat === beat.sha256 && proof.path.length <= 32;
-  need(isNamed && root === beat.body.fleet.root, "EG611", "The beat does not cover this report.");
 }
 
 /** Returns the bytes of a blob if they match a reference in a verified epoch, such as `body.policy`. */
@@ -122,21 +108,19 @@ export async function openBlob(raw, { sha256, size }) {
 
 const letterOf = async (service) => (await digestOf(service))[0];
 
-/** Returns a Map from service to entry: all of a verified epoch, or those in the part of one service. */
-export async function openEntries(epoch, blobs, service = null) {
-  const [byDigest, entries] = [new Map(), new Map()];
-  if (!epoch.body.services) return entries;
+/** Returns the entry of a service, or undefined, from the index and the parts among `blobs`. */
+export async function openEntry(indexSha256, blobs, service) {
+  const byDigest = new Map();
   for (const blob of blobs) byDigest.set(await digestOf(blob), blob);
   const read = (sha256, shape, maxBytes) => {
     need(byDigest.has(sha256), "EG706", "The service index is not the one that the epoch names.");
     return load(byDigest.get(sha256), shape, maxBytes);
   };
-  for (const [letter, sha256] of Object.entries(read(epoch.body.services.sha256, INDEX, 2048).parts)) {
-    if (service !== null && letter !== (await letterOf(service))) continue;
-    for (const [name, entry] of Object.entries(read(sha256, PART, 2 ** 20).services)) {
-      need(letter === (await letterOf(name)) && Object.keys(entry).length, "EG609", `The entry of ${name} is invalid.`);
-      entries.set(name, entry);
-    }
+  const letter = await letterOf(service);
+  const sha256 = read(indexSha256, INDEX, 2048).parts[letter];
+  const entries = new Map(sha256 && Object.entries(read(sha256, PART, 2 ** 20).services));
+  for (const [name, entry] of entries) {
+    need(letter === (await letterOf(name)) && Object.keys(entry).length, "EG609", `The entry of ${name} is invalid.`);
   }
-  return entries;
+  return entries.get(service);
 }

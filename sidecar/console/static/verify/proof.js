@@ -1,9 +1,9 @@
 // Verifies a proof with the checks of `epochgate proof verify` (cli/proof.py), in the same order.
 
-import { fromHex, limitSize, need, toBase64 } from "./bytes.js";
+import { digestOf, fromHex, limitSize, need, toBase64 } from "./bytes.js";
 import { BUNDLE, RECORD, load } from "./formats.js";
 import { savedJson, savedText, strip } from "./json.js";
-import { checkLogSignature, climb, findCosignatures, leafHash, parseCheckpoint, parseKey, parsePath } from "./log.js";
+import { checkLogSignature, climb, findCosignatures, parseCheckpoint, parseKey, parsePath } from "./log.js";
 import { provenanceSteps } from "./provenance.js";
 import { whyNotVerifiable } from "./signatures.js";
 import { openTrust, roleKeys } from "./trust.js";
@@ -100,7 +100,7 @@ export async function verifyProof(file, { logKeys = [], witnesses = [], trust, r
 async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint, receipt }) {
   const { origin, size } = checkpoint;
   const key = keys.findLast(({ name }) => name === origin);
-  const leaf = record && (await leafHash(raw));
+  const leaf = record && (await digestOf([0], raw));
   await check("key", (values) => {
     Object.assign(values, { origin }, key);
     need(key, "EG603", `Bring the public key of the log ${origin}. It is in the file log.vkey.`);
@@ -118,6 +118,7 @@ async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint
     need(BigInt(record.seq) === path.index, "EG701", `The proof is not for record ${record.seq}.`);
     const hasOwnId = record.type !== "decision" || record.decision_id === `${record.boot}-${record.seq}`;
     need(hasOwnId, "EG701", "The decision ID does not match the boot ID and the index.");
+    need([origin, origin.split("/").pop()].includes(record.inst), "EG701", "The record names another instance.");
     return "The record is canonical, and its number matches its position.";
   });
   await check("tree", async (values) => {
@@ -128,7 +129,7 @@ async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint
   });
   await check("witnesses", async (values) => {
     const { keys: listed, threshold } = policy;
-    if (!listed.length) return { unchecked: "To check that others see the same log, bring the keys of witnesses." };
+    if (!listed.length) return { unchecked: "This needs a trust document that lists witnesses." };
     const cosigners = await findCosignatures(checkpoint, listed);
     Object.assign(values, { cosigners, threshold });
     need(cosigners.length >= threshold, "EG602", `Too few witnesses have cosigned; needed: ${threshold}.`);

@@ -1,7 +1,7 @@
 // What a decision was based on (audit/read/provenance_check.py). Each step fills in one link of proof.js.
 
 import { need } from "./bytes.js";
-import { countInChain, epochEnvelope, openBeat, openEntries, readEpoch } from "./objects.js";
+import { countInChain, epochEnvelope, openBeat, openEntry, readEpoch } from "./objects.js";
 import { openTrust, parseTrust } from "./trust.js";
 
 const needSame = (isSame, what) => need(isSame, "EG706", `The ${what} is not the one that the record names.`);
@@ -39,7 +39,7 @@ export function provenanceSteps(record, grounds, given) {
         const service = /^[^\n]*\/([^/]+)-[0-9a-f]{16}(-[^/]+)?$/.exec(record.inst)?.[1];
         const isKnown = grounds.services && service && [...service].length < 60;
         if (!isKnown) return { unchecked: "The file does not lead to the entry of the service." };
-        policy = (await openEntries(epoch, grounds.services, service)).get(service)?.policy ?? policy;
+        policy = (await openEntry(epoch.body.services.sha256, grounds.services, service))?.policy ?? policy;
         values.service = service;
       }
       needSame(record.policy_sha === policy.sha256, "policy of the epoch");

@@ -1,8 +1,7 @@
-// The trust document or fingerprint that the visitor has brought or confirmed, for all pages.
+// The fingerprint of the trust document that the visitor has confirmed, for all pages.
 
 import { need, orNull } from "./bytes.js";
-import { savedJson } from "./json.js";
-import { openTrust, openTrustChain, parseTrust } from "./trust.js";
+import { openTrustChain, parseTrust } from "./trust.js";
 
 const STORAGE_KEY = "epochgate.trust";
 // Other local files could write to the storage of file: pages.
@@ -14,7 +13,7 @@ export const trustChanges = new EventTarget();
 const announce = () => trustChanges.dispatchEvent(new Event("change"));
 addEventListener("storage", ({ key }) => (key ?? STORAGE_KEY) === STORAGE_KEY && announce());
 
-/** Returns `{fingerprint, raw}` or null. `raw` is present if the visitor has brought the document. */
+/** Returns `{fingerprint}` or null. */
 export const remembered = () => unstored ?? orNull(() => JSON.parse(storage.getItem(STORAGE_KEY)));
 
 function store(value) {
@@ -24,36 +23,27 @@ function store(value) {
 
 export const forgetTrust = () => store(null);
 
-export async function bringTrust(file) {
-  const raw = savedJson(file);
-  store({ fingerprint: (await openTrust(raw, Date.now())).sha256, raw });
-}
-
-export function confirmFingerprint(text) {
-  const fingerprint = text.replace(/\s|^\s*sha256:/gi, "").toLowerCase();
+export function confirmFingerprint(fingerprint) {
   need(/^[0-9a-f]{64}$/.test(fingerprint), "EG608", "A fingerprint has 64 hexadecimal digits.");
   store({ fingerprint });
 }
 
-/** Returns the document that was brought, or the confirmed one among `raws`, or null. */
+/** Returns the confirmed document if it is among `raws`, or null. */
 export async function rememberedAmong(raws) {
   const known = remembered();
-  for (const raw of known && !known.raw ? raws : []) {
+  for (const raw of known ? raws : []) {
     if ((await parseTrust(raw).catch(() => null))?.sha256 === known.fingerprint) return raw;
   }
-  return known?.raw ?? null;
+  return null;
 }
 
 /**
  * Verifies the server's trust documents, the oldest first. Returns `{chain, trust, source}`, where `source`
- * is "brought", "confirmed" or "server". Throws if they are not connected to what is remembered.
+ * is "confirmed" or "server". Throws if the visitor has confirmed a document that is not among them.
  */
 export async function openServerTrust(raws, nowMs) {
-  const known = remembered();
-  const has = (chain) => chain.some(({ sha256 }) => sha256 === known.fingerprint);
-  let chain = await openTrustChain(raws, nowMs);
-  if (known?.raw && !has(chain)) chain = await openTrustChain([known.raw, ...raws], nowMs).catch(() => []);
-  need(!known || has(chain), "EG605", "The server's trust documents do not match the one that this browser remembers.");
-  need(chain.length, "EG607", "The server has sent no trust document.");
-  return { chain, trust: chain.at(-1), source: known ? (known.raw ? "brought" : "confirmed") : "server" };
+  const [known, chain] = [remembered(), await openTrustChain(raws, nowMs)];
+  const isConnected = chain.some(({ sha256 }) => !known || sha256 === known.fingerprint);
+  need(isConnected, "EG605", "None of the server's trust documents has the fingerprint that you have confirmed.");
+  return { chain, trust: chain.at(-1), source: known ? "confirmed" : "server" };
 }

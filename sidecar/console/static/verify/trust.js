@@ -44,9 +44,11 @@ export async function countSigners(trust, envelope, roles, atMs, { single = fals
   throw new Refusal(code, `${sentence} The role ${roles[0]} needs ${single ? 1 : threshold} of its keys.`);
 }
 
-async function checkConsistent({ keys, roles, quorum: { n, r, w } }) {
+async function checkConsistent({ _type, keys, roles, quorum: { n, r, w } }) {
+  need(_type === "urn:epochgate:trust:v1", "EG609", "This is no trust document.");
   for (const [id, key] of Object.entries(keys)) {
-    need(id === (await keyIdOf(key.public)), "EG609", "A key ID does not belong to its key.");
+    const isEd25519 = key.keytype === "ed25519" && key.scheme === "ed25519";
+    need(isEd25519 && id === (await keyIdOf(key.public)), "EG609", "A key or its ID is invalid.");
   }
   for (const [role, { keyids, threshold }] of Object.entries(roles)) {
     const known = new Set(keyids.filter((id) => id in keys)).size;
