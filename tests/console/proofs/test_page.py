@@ -319,6 +319,7 @@ def test_without_a_secure_context_the_page_says_what_to_do(page, fleet, denial):
     says(page, re.compile("cannot verify proofs.*HTTPS or on localhost"))
     expect(page.get_by_role("button", name="Save the proof")).to_be_visible()
     assert states(page) == {}
+    page.problems[:] = [one for one in page.problems if "untrustworthy" not in one]
 
 
 def test_nothing_hidden_is_served(fleet, denial):

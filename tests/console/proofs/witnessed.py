@@ -17,12 +17,14 @@ class _WitnessedFleet(ConsoleFleet):
     def prepare(self):
         super().prepare("--witness-keys", "1", keys=("beat", "log", "witness"))
 
+    def start_console(self, **changes):
+        address = self.url.removeprefix("http://")
+        super().start_console(listen={"public": address, "hosts": [INSECURE_HOST]}, **changes)
+
 
 @contextmanager
 def witnessed_fleet(folder):
-    fleet = _WitnessedFleet(
-        folder, services=("planner",), console={"listen": {"hosts": [INSECURE_HOST]}}
-    )
+    fleet = _WitnessedFleet(folder, services=("planner",))
     with forked_fleets("sidecar.processes.console"), running(fleet):
         fleet.open()
         yield fleet

@@ -11,6 +11,7 @@ const FAILURES = {
   witnesses: "The witnesses do not confirm the checkpoint.",
   trust: "The trust document does not verify.",
 };
+const UNREACHED = { state: "unreached", values: {} };
 const MISSING = { key: "key of the log", record: "record" };
 
 /** Extends the answer of `verifyProof`. `served` is the server's answer, if the proof is from there. */
@@ -40,6 +41,7 @@ export async function judge(proof, { files = [], served, isChanged }) {
   if (problem?.code === "EG603" && !(problem.id in MISSING) && links.trust?.state !== "unchecked") {
     problem.state = "failed";
     problem.text += " Either the proof is forged, or the given keys are not those of its time.";
+    if (problem.id === "checkpoint") for (const id of ["key", "witnesses"]) links[id] = { id, ...UNREACHED };
   }
   if (served && answer.record && answer.record.decision_id !== served.decision) {
     Object.assign(links.record, { state: "failed", text: "The server has sent the proof of another decision." });
