@@ -94,7 +94,7 @@ def _item(sha256: str, fields: Mapping[str, object], raw: bytes, why: str | None
 
 
 def _parse_file(raw: bytes) -> dict[str, Any]:
-    shapes = {
+    shapes: dict[str, type[msgspec.Struct]] = {
         policy_body.TYPE: policy_body.PolicyBody, routes.TYPE: routes.RouteTableBody,
         profile.TYPE: profile.ProfileBody, services.INDEX_TYPE: services.IndexBody,
         services.PART_TYPE: services.PartBody,
