@@ -81,7 +81,7 @@ class Supervisor:
             try:
                 self.send(Reply(result=self._carry_out(msgspec.json.decode(line, type=Request))))
             except (console.CliError, subprocess.TimeoutExpired, OSError) as error:
-                self.send(Reply(error=str(error)))
+                self.send(Reply(error=str(error).rpartition("error: ")[2].removeprefix("clear: ")))
 
     def _carry_out(self, request: Request) -> int:
         fleet = self._fleet

@@ -33,13 +33,24 @@ def test_only_new_results_are_told_under_the_button_that_came_before():
     assert told == [["boot-11"], ["boot-21"]]
 
 
-def test_the_delay_of_a_cut_counts_from_the_signature_of_the_halt():
+def halt(signed_ms):
+    detail = {"action": "halt", "scope": {"kind": "global"}, "issued_at": signed_ms}
+    return {"type": "halt", "ts": signed_ms + 10, "detail": detail}
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_the_delay_of_a_cut_counts_from_its_own_halt_whichever_is_recorded_first(order):
     story = Story(4000)
-    story.begin(0, "Halt")
+    story.read(halt(100))
+    story.read({"type": "transition", "ts": 200, "detail": {"to": "running"}})
+    story.begin(300, "Halt")
     story.streams.append("boot-1")
-    story.read({"type": "halt", "ts": 510, "detail": {"action": "halt", "issued_at": 500}})
-    for stream in ("boot-1", "boot-2"):
-        story.read({"type": "outcome", "ts": 512, "reason": "EG901", "decision_id": stream})
+    cuts = [
+        {"type": "outcome", "ts": 512, "reason": "EG901", "decision_id": stream}
+        for stream in ("boot-1", "boot-2")
+    ]
+    for record in [halt(500), *cuts][::order]:
+        story.read(record)
     (event,) = story.steps[0].events
     assert event.text == "The sidecar cut the stream 12 ms after the halt was signed."
 

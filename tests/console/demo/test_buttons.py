@@ -174,7 +174,7 @@ def test_a_new_policy_denies_the_old_route_and_links_to_the_evidence(page, demo)
 
 def test_a_halt_cuts_the_stream_and_needs_two_keys_to_clear(page, demo):
     press(page, "Halt")
-    expect(page.locator(".streams")).to_contain_text(re.compile(r"cut after \d+ tokens?: .*EG901"))
+    expect(page.locator(".streams")).to_contain_text(re.compile(r"cut after \d+ tokens? .*EG901"))
     expect(last_step(page)).to_contain_text("after the halt was signed")
     assert ask(demo) == "EG901"
     press(page, "Clear the halt")
@@ -230,6 +230,7 @@ def test_without_an_answer_the_page_does_not_call_the_gate_open(page, demo):
     expect(page.get_by_text("The demo does not answer.")).to_be_visible()
     expect(page.get_by_text("The gate is open.")).to_have_count(0)
     expect(page.get_by_role("button", name="Halt")).to_be_disabled()
+    expect(page.locator("[data-stale] .lease")).to_be_visible()
     page.unroute_all()
     expect_streaming(page)
 

@@ -39,18 +39,18 @@ FAULTS = (
 )
 # Action -> the label of its button, and what to expect.
 BUTTONS = {
-    "silence": ("Silence the authority", "The gate closes within {ttl} s."),
-    "resume": ("Resume the authority", "It signs beats again."),
-    "cut": ("Cut two of three peers", "The gate closes within {ttl} s."),
-    "reconnect": ("Reconnect the peers", "A quorum can agree again."),
-    "forge": ("Forge an epoch on one peer", "The sidecar ignores it."),
-    "unforge": ("Remove the forged epoch", "Peer p3 is sound again."),
-    "restrict": ("Change the policy", "Listing models is denied."),
-    "restore": ("Restore the policy", "Listing models is permitted."),
+    "silence": ("Silence the authority", "The gate will close within {ttl} s."),
+    "resume": ("Resume the authority", "It will sign beats again."),
+    "cut": ("Cut two of three peers", "The gate will close within {ttl} s."),
+    "reconnect": ("Reconnect the peers", "A quorum will agree again."),
+    "forge": ("Forge an epoch on one peer", "The sidecar will ignore it."),
+    "unforge": ("Remove the forged epoch", "Peer p3 will stop forging."),
+    "restrict": ("Change the policy", "Listing models will be denied."),
+    "restore": ("Restore the policy", "Models will be listed again."),
     "halt": ("Halt", "One key stops all traffic."),
     "clear": ("Clear the halt", "This needs two keys."),
-    "kill": ("Kill the sidecar", "No request lacks a record."),
-    "start": ("Start the sidecar", "It continues its audit log."),
+    "kill": ("Kill the sidecar", "No record will be missing."),
+    "start": ("Start the sidecar", "It will continue its audit log."),
     "repair": ("Repair everything", "Undoes all faults."),
 }
 
@@ -111,7 +111,7 @@ class Actions:
         try:
             text = await self._carry_out(name, is_repair=is_repair)
         except (OperationError, RedisError) as error:
-            self._tell("failed", f"This failed: {error}")
+            self._tell("failed", f"This failed: {error}.")
             return
         for fault in FAULTS:
             if name == fault.cause:
@@ -134,10 +134,10 @@ class Actions:
             case "restrict" | "restore":
                 seq = await call(name)
                 observer.on_policy(seq, is_restricted=name == "restrict")
-                return f"Two epoch keys signed epoch {seq}."
+                return f"The command has ended. It signed epoch {seq} with two keys."
             case "clear":
                 await self._clear(tries_one_key=not is_repair)
-                return "Two resume keys cleared the halt."
+                return "The command has ended. It cleared the halt with two keys."
             case "kill":
                 await call(name)
                 self._tell("key", "The sidecar was killed with SIGKILL.")
@@ -153,7 +153,7 @@ class Actions:
                 try:
                     await self._channel.call("clear", halt_id, 1)
                 except OperationError as error:
-                    self._tell("no", f"One resume key was refused: {error}")
+                    self._tell("no", f"One resume key was refused: {error}.")
                 else:
                     raise OperationError("one resume key was enough, but two should be needed")
             await self._channel.call("clear", halt_id, 2)
@@ -167,7 +167,7 @@ _DONE = {
     "resume": "The authority runs again.",
     "cut": "The peers p1 and p2 were paused with SIGSTOP.",
     "reconnect": "All peers run again.",
-    "halt": "One halt key signed a halt.",
+    "halt": "The command has ended. It signed the halt with one key.",
     "start": "The sidecar listens again.",
 }
 

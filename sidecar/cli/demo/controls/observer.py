@@ -24,7 +24,7 @@ from sidecar.core.reason import Reason
 
 VISIT_MS = 60_000  # long enough for a look at the other pages
 LOOK_S = 0.1
-PROBE_S = 0.4
+PROBE_S = 0.5
 TOKEN_S = 0.15
 TOKENS = 10_000
 WINDOW_MS = 15_000

@@ -61,7 +61,8 @@ class Story:
         self.streams: deque[str] = deque(maxlen=2)
         self._ttl_ms = ttl_ms
         self._beat: str | None = None
-        self._halt_ms = 0
+        self._halt_ms: int | None = None
+        self._cut_by_halt: dict[str, Any] | None = None
         self._results: dict[str, str | None] = {}
 
     def begin(self, at_ms: int, title: str) -> None:
@@ -88,16 +89,15 @@ class Story:
             case "decision":
                 self._read_decision(record)
             case "outcome" if record["reason"] and record["decision_id"] in self.streams:
-                text = f"The sidecar cut the stream{self._delay(record['reason'], at_ms)}."
-                self.tell(at_ms, "no", text, record["decision_id"])
+                self._read_cut(record)
             case "transition":
                 self._read_transition(at_ms, detail)
             case "sync":
                 self._read_round(at_ms, detail["peers"])
             case "epoch":
                 self.tell(at_ms, "epoch", f"The sidecar uses epoch {detail['seq']}.")
-            case "halt" if detail["action"] == "halt":
-                self._halt_ms = max(self._halt_ms, detail["issued_at"])
+            case "halt" if detail["action"] == "halt" and detail["scope"]["kind"] == "global":
+                self._read_halt(detail["issued_at"])
             case _:
                 pass
 
@@ -116,6 +116,7 @@ class Story:
 
     def _read_transition(self, at_ms: int, detail: dict[str, Any]) -> None:
         if detail["to"] == "running":
+            self._halt_ms = None
             self.tell(at_ms, "running", "The gate opened.")
         else:
             self.tell(at_ms, detail["to"], f"The gate is closed: {explain(detail['reason'])}.")
@@ -136,10 +137,21 @@ class Story:
             else:
                 self.tell(at_ms, "no", f"The sidecar gets no beat from {names}.")
 
-    def _delay(self, reason: str, at_ms: int) -> str:
+    def _read_halt(self, signed_ms: int) -> None:
+        self._halt_ms = signed_ms
+        if self._cut_by_halt is not None:
+            self._read_cut(self._cut_by_halt)
+            self._cut_by_halt = None
+
+    def _read_cut(self, outcome: dict[str, Any]) -> None:
+        at_ms, reason = outcome["ts"], outcome["reason"]
+        how = f": {explain(reason)}"
         if reason == Reason.LEASE_EXPIRED.code and self._beat is not None:
             age_ms = at_ms - beat.parse_unverified(self._beat.encode()).issued_at
-            return f" {age_ms:,} ms after the last beat it used; the limit is {self._ttl_ms:,} ms"
-        if reason == Reason.HALT_GLOBAL.code:
-            return f" {at_ms - self._halt_ms:,} ms after the halt was signed"
-        return f": {explain(reason)}"
+            how = f" {age_ms:,} ms after the last beat it used; the limit is {self._ttl_ms:,} ms"
+        elif reason == Reason.HALT_GLOBAL.code:
+            if self._halt_ms is None:  # the sidecar cuts streams before it records the halt
+                self._cut_by_halt = outcome
+                return
+            how = f" {at_ms - self._halt_ms:,} ms after the halt was signed"
+        self.tell(at_ms, "no", f"The sidecar cut the stream{how}.", outcome["decision_id"])

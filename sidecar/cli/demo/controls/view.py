@@ -106,9 +106,10 @@ def _answer(request: str, answer: Answer | None) -> dict[str, object]:
 
 def _stream(stream: Stream) -> dict[str, object]:
     is_cut = stream.ended is not None and not stream.done
+    text = "".join(stream.tokens[(stream.words - 1) // SHOWN_TOKENS * SHOWN_TOKENS :])
     return {
         "decision": stream.headers.get("x-epochgate-decision-id"),
         "tokens": stream.words,
-        "text": "".join(stream.tokens[(stream.words - 1) // SHOWN_TOKENS * SHOWN_TOKENS :]),
+        "text": text.replace(" .", "."),
         "cut": (stream.error or "The connection was lost.") if is_cut else None,
     }

@@ -26,7 +26,7 @@ export function leaseChart({ leases, requests, story, now_ms: now, window_ms: sp
       h("polyline", { class: "is", points })),
     text(0, 10, "start", `${count(ttl)} ms`),
     text("100%", 10, "end", pressed[0] && `dashed: ${pressed[0].title}`),
-    text(0, 176, "start", `${span / 1e3} s ago`), text("50%", 176, "middle", "| permitted, × not"),
+    text(0, 176, "start", `${span / 1e3} s ago`), text("50%", 176, "middle", "| permitted, × denied or failed"),
     text("100%", 176, "end", "now"),
     requests.filter(([ms]) => x(ms) >= 0).map(([ms, status]) =>
       (status === 200 ? line("is", `${x(ms)}%`, 146, `${x(ms)}%`, 158) : cross(`${x(ms)}%`, 152))));

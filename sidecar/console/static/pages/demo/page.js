@@ -3,7 +3,7 @@
 import { link } from "../../lib/address.js";
 import { subscribe } from "../../lib/api.js";
 import { h, render } from "../../lib/dom.js";
-import { count, plural } from "../../lib/format.js";
+import { count, duration, plural } from "../../lib/format.js";
 import { blank, command, icon, mark, notice, part, time } from "../../lib/parts.js";
 import { leaseChart, partiesChart } from "./charts.js";
 import { call, takeToken } from "./controls.js";
@@ -18,7 +18,6 @@ export function mount(root, signal) {
   let url, state, problem, pressed;
 
   function draw() {
-    root.toggleAttribute("data-stale", Boolean(problem && state));
     const hasAccess = url && takeToken() && problem?.status !== 401;
     render(root, h("h1", null, TITLE), hasAccess && state ? live(state, problem, pressed, press) : waiting());
     root.toggleAttribute("data-ready", url !== undefined && (!hasAccess || Boolean(state ?? problem)));
@@ -79,16 +78,16 @@ function live(state, problem, pressed, press) {
   const { gate } = state;
   const banner = problem
     ? notice("stale", "The demo does not answer.", h("p", null, "This was its state at ", time(state.now_ms),
-      ". If it has ended, run ", h("code", null, "epochgate demo --stay"), " and open the new address."))
+      ". If it has ended, start it again."))
     : notice(gate.is_open ? "open" : "closed", gate.verdict, h("p", null, gate.detail));
   const buttons = state.buttons.map(({ action, label, hint, is_undo: isUndo }) => {
     const isBusy = action === pressed || action === state.running;
     return h("button", { type: "button", "data-undo": isUndo, disabled: Boolean(problem), onclick: (e) => press(e, action) },
-      label, h("span", null, isBusy ? "Working …" : hint));
+      label, isBusy ? h("small", null, "Working …") : h("span", null, hint));
   });
   return [
     h("div", { role: "status" }, banner),
-    h("div", { class: "cols" },
+    h("div", { class: "cols", "data-stale": Boolean(problem) },
       h("div", { class: "w3 mid4 stack" }, part("Cause a fault", null, h("div", { class: "acts" }, buttons))),
       h("div", { class: "w5 mid8 stack" }, client(state), lease(state)),
       h("div", { class: "w4 mid12 stack pair" }, part("Who hears whom", mark("reported"), partiesChart(state)), story(state))),
@@ -100,12 +99,15 @@ const evidence = (decision) => decision && h("span", { class: "small nowrap" },
 
 function client({ streams, answers }) {
   const [current, earlier] = streams.toReversed();
-  const ending = (stream) => `cut after ${plural(stream.tokens, "token")}: ${stream.cut} `;
+  const ending = (stream) => `cut after ${plural(stream.tokens, "token")} (“${stream.cut}”). `;
   return part("What the client reads", mark("reported"),
     h("p", { class: "speech" }, current?.text, current?.cut ? h("span", { class: "cut" }, "cut") : h("span", { class: "soft" }, "…")),
     h("div", { class: "streams small soft" },
-      current && h("p", null, current.cut ? `This stream was ${ending(current)}` : `${plural(current.tokens, "token")} so far. `, evidence(current.decision)),
-      earlier?.cut && !current.cut && h("p", null, `The previous stream was ${ending(earlier)}`, evidence(earlier.decision))),
+      current && h("p", null,
+        current.cut ? `This stream was ${ending(current)}` : `${plural(current.tokens, "token")} so far. `,
+        evidence(current.decision)),
+      earlier?.cut && !current.cut
+        && h("p", null, `The previous stream was ${ending(earlier)}`, evidence(earlier.decision))),
     h("ul", { class: "answers" }, answers.map(({ request, status, text }) =>
       h("li", null, h("code", null, request), h("b", { class: status !== 200 && "bad" }, text)))));
 }
@@ -118,9 +120,11 @@ function lease(state) {
     leaseChart(state));
 }
 
+const delay = (ms) => (ms < 10e3 ? `${count(ms)} ms` : duration(ms));
+
 function story({ story: steps, family }) {
   const event = (step) => ({ at_ms: at, icon: name, text, decision }) => h("li", null,
-    h("span", { class: "soft num small" }, `+${count(at - step.at_ms)} ms`),
+    h("span", { class: "soft num small" }, `+${delay(at - step.at_ms)}`),
     icon(name, BAD_ICONS.includes(name) ? "icon bad" : "icon"), h("span", null, text, " ", evidence(decision)));
   return part("What happened", family && h("a", { class: "small", href: link("lineage", { decision: family }) }, "A family of decisions"),
     h("div", { class: "scroll happened", tabindex: 0, role: "group", "aria-label": "What happened, newest button first" },
