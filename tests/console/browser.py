@@ -1,5 +1,6 @@
 """Run Chromium with Playwright's sync API, and watch a page for everything that must not happen."""
 
+import shutil
 from contextlib import contextmanager
 from urllib.parse import urlsplit
 
@@ -30,7 +31,8 @@ def chromium(*arguments, hosts=()):
     Playwright keeps an event loop running in this thread until the block ends. So `asyncio.run`
     and async tests work again after it, but not inside it.
     """
-    program = programs.require("chromium")
+    # The shell needs less CPU time, because it has no user interface.
+    program = shutil.which("chromium-headless-shell") or programs.require("chromium")
     expect.set_options(timeout=WAIT_MS)
     rules = "rules=" + "".join(f"MAP {host} 127.0.0.1, " for host in hosts)
     arguments += tuple(argument.replace("rules=", rules) for argument in ARGUMENTS)

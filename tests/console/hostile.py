@@ -20,8 +20,10 @@ LONG_WORD = "W" * 250  # cannot be broken at a space, so it could widen the page
 TEXT = f"{MARKUP} {SHELL} {CONTROLS} {LONG_WORD}"
 # For the value of a header, and the name of a model or tenant: printable ASCII without commas.
 HEADER = f"{MARKUP} {SHELL}"
-# For a request line, which has no spaces.
+# For a path in a policy. A sidecar refuses a request for it (EG001), and records no path.
 PATH = "/v1/\"'><img/data-injected/src=x/onerror=alert(4)>" + LONG_WORD
+# For a request whose path is recorded: only the characters that a sidecar accepts there.
+RECORDED_PATH = "/v1/'onfocus=alert(5)'&lt;img%20data-injected&gt;%3Cb%3E$(id)" + LONG_WORD
 # Valid names of services and rules that are also properties of every JavaScript object.
 NAMES = ("constructor", "prototype", "length")
 
