@@ -29,7 +29,9 @@ class _Controls(Process):
 
     def _spawn(self, command: Sequence[str], output: BinaryIO) -> subprocess.Popen[bytes]:
         with self._channel as channel:
-            return subprocess.Popen(command, stdin=channel, stdout=output, stderr=output)  # noqa: S603 - our own command line
+            return subprocess.Popen(  # noqa: S603 - our own command line
+                command, stdin=channel.fileno(), stdout=output, stderr=output
+            )
 
 
 def make_plan(fleet: Fleet) -> Plan:

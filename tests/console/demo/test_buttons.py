@@ -219,7 +219,7 @@ def test_the_page_needs_the_token_and_keeps_it_out_of_the_address(visitor, demo)
     expect(visitor.get_by_text("The buttons need the token")).to_be_visible()
     expect(visitor.get_by_text("epochgate demo --stay")).to_be_visible()
     visitor.goto(f"{demo.console_url}/demo#token=0123")
-    expect(visitor.get_by_text("This token is not the one")).to_be_visible()
+    expect(visitor.get_by_text("The token does not fit")).to_be_visible()
     visitor.goto(demo.address)
     expect_streaming(visitor)
     assert visitor.url == f"{demo.console_url}/demo"

@@ -145,7 +145,8 @@ class Actions:
             case "silence" | "resume" | "cut" | "reconnect" | "halt" | "start":
                 await call(name)
                 return _DONE[name]
-        raise AssertionError(name)
+            case _:
+                raise AssertionError(name)
 
     async def _clear(self, *, tries_one_key: bool) -> None:
         for halt_id in self._observer.content.halts:

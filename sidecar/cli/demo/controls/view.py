@@ -59,7 +59,7 @@ def _gate(state: dict[str, Any] | None, faults: dict[str, bool]) -> dict[str, ob
     if state is None:
         verdict = "The sidecar does not run." if faults["sidecar"] else "The sidecar is silent."
         detail = "Clients get no answer, and nothing reaches the model through this sidecar."
-    elif not is_open:
+    elif reason is not None:
         verdict, detail = "The gate is closed.", f"{explain(reason)}."
         if reason == Reason.LEASE_EXPIRED.code:
             verdict = "The gate closed by itself."

@@ -15,7 +15,8 @@ export function leaseChart({ leases, requests, story, now_ms: now, window_ms: sp
   const x = (ms) => 100 - (100 * (now - ms)) / span;
   const shown = leases.filter(([ms]) => x(ms) >= 0);
   const points = shown.map(([ms, left]) => `${x(ms)},${100 - (100 * left) / ttl}`).join(" ");
-  const closed = shown.map(([ms, left], i) => (left === null ? `M${x(ms)} 0H${x(shown[i + 1]?.[0] ?? now)}V100H${x(ms)}z` : ""));
+  const closed = shown.map(([ms, left], i) =>
+    (left === null ? `M${x(ms)} 0H${x(shown[i + 1]?.[0] ?? now)}V100H${x(ms)}z` : ""));
   const pressed = story.slice(0, -1).filter((step) => x(step.at_ms) >= 0);
   return chart(`The remaining lease during the last ${span / 1e3} seconds`, 180,
     h("svg", { y: 16, height: 120, viewBox: "0 0 100 100", preserveAspectRatio: "none" },

@@ -25,9 +25,9 @@ export function mount(root, signal) {
 
   function waiting() {
     if (url === undefined) return blank("Asking the console whether a demo runs.");
-    if (!url) return introduction("No demo runs behind this console.", "This console only reads. To start a demo on your machine, run:");
+    if (!url) return introduction("No demo runs behind this console.", "To start a demo on your machine, run:");
     if (problem?.status === 401 || !takeToken()) {
-      return introduction(problem ? "This token is not the one of this demo." : "The buttons need the token of this demo.",
+      return introduction(problem ? "The token does not fit this demo." : "The buttons need the token of this demo.",
         "Open the whole address that the demo has printed, with the part after #. To start a new demo, run:");
     }
     return problem ? introduction("The controls of the demo cannot be reached.",
@@ -82,7 +82,7 @@ function live(state, problem, pressed, press) {
     : notice(gate.is_open ? "open" : "closed", gate.verdict, h("p", null, gate.detail));
   const buttons = state.buttons.map(({ action, label, hint, is_undo: isUndo }) => {
     const isBusy = action === pressed || action === state.running;
-    return h("button", { type: "button", "data-undo": isUndo, disabled: Boolean(problem), onclick: (e) => press(e, action) },
+    return h("button", { "data-undo": isUndo, disabled: Boolean(problem), onclick: (e) => press(e, action) },
       label, isBusy ? h("small", null, "Working …") : h("span", null, hint));
   });
   return [
@@ -90,18 +90,21 @@ function live(state, problem, pressed, press) {
     h("div", { class: "cols", "data-stale": Boolean(problem) },
       h("div", { class: "w3 mid4 stack" }, part("Cause a fault", null, h("div", { class: "acts" }, buttons))),
       h("div", { class: "w5 mid8 stack" }, client(state), lease(state)),
-      h("div", { class: "w4 mid12 stack pair" }, part("Who hears whom", mark("reported"), partiesChart(state)), story(state))),
+      h("div", { class: "w4 mid12 stack pair" },
+        part("Who hears whom", mark("reported"), partiesChart(state)), story(state))),
   ];
 }
 
 const evidence = (decision) => decision && h("span", { class: "small nowrap" },
-  h("a", { href: link("lineage", { decision }) }, "record"), " · ", h("a", { href: link("proof", { decision }) }, "proof"));
+  h("a", { href: link("lineage", { decision }) }, "record"), " · ",
+  h("a", { href: link("proof", { decision }) }, "proof"));
 
 function client({ streams, answers }) {
   const [current, earlier] = streams.toReversed();
   const ending = (stream) => `cut after ${plural(stream.tokens, "token")} (“${stream.cut}”). `;
   return part("What the client reads", mark("reported"),
-    h("p", { class: "speech" }, current?.text, current?.cut ? h("span", { class: "cut" }, "cut") : h("span", { class: "soft" }, "…")),
+    h("p", { class: "speech" }, current?.text,
+      current?.cut ? h("span", { class: "cut" }, "cut") : h("span", { class: "soft" }, "…")),
     h("div", { class: "streams small soft" },
       current && h("p", null,
         current.cut ? `This stream was ${ending(current)}` : `${plural(current.tokens, "token")} so far. `,
@@ -126,7 +129,9 @@ function story({ story: steps, family }) {
   const event = (step) => ({ at_ms: at, icon: name, text, decision }) => h("li", null,
     h("span", { class: "soft num small" }, `+${delay(at - step.at_ms)}`),
     icon(name, BAD_ICONS.includes(name) ? "icon bad" : "icon"), h("span", null, text, " ", evidence(decision)));
-  return part("What happened", family && h("a", { class: "small", href: link("lineage", { decision: family }) }, "A family of decisions"),
-    h("div", { class: "scroll happened", tabindex: 0, role: "group", "aria-label": "What happened, newest button first" },
-      steps.map((step) => [h("h3", null, step.title, " ", time(step.at_ms)), h("ol", null, step.events.map(event(step)))])));
+  const href = link("lineage", { decision: family });
+  return part("What happened", family && h("a", { class: "small", href }, "A family of decisions"),
+    h("div", { class: "scroll happened", tabindex: 0, role: "group", "aria-label": "Events, newest button first" },
+      steps.map((step) => [h("h3", null, step.title, " ", time(step.at_ms)),
+        h("ol", null, step.events.map(event(step)))])));
 }
