@@ -10,6 +10,7 @@ export const link = (page, query = {}) => `${page}${queryText(query)}`;
 
 /** Shows another address without loading the document again. */
 export function go(address, { replace = false } = {}) {
+  replace ||= new URL(address, location).href === location.href; // or going back would seem to do nothing
   history[replace ? "replaceState" : "pushState"](null, "", address);
   dispatchEvent(new PopStateEvent("popstate"));
 }

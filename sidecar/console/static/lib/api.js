@@ -1,9 +1,11 @@
 // Talks to the console's server: JSON routes, and one stream of events for the whole page.
 
 const RETRY_MS = 1000;
+const SILENCE_MS = 5000; // after a change of the network, a stream can be dead without an error
 const subscribers = new Map(); // topic -> set of functions
 const newest = new Map();
 let stream = null;
+let retry = null;
 let streamTopics = "";
 let received = null; // both local clocks when the last event `sources` arrived
 
@@ -49,19 +51,25 @@ function connect() {
   stream = topics ? new EventSource(`api/events?topics=${topics}`) : null;
   if (!stream) return;
   for (const topic of subscribers.keys()) stream.addEventListener(topic, (event) => deliver(topic, JSON.parse(event.data)));
-  stream.onerror = ({ target }) => {
-    target.close();
-    setTimeout(() => {
-      if (stream !== target) return;
-      streamTopics = "";
-      connect();
-    }, RETRY_MS);
+  stream.onerror = () => {
+    stream.close();
+    reconnectIn(RETRY_MS);
   };
+  reconnectIn(SILENCE_MS);
+}
+
+function reconnectIn(delayMs) {
+  clearTimeout(retry);
+  retry = setTimeout(() => {
+    streamTopics = null;
+    connect();
+  }, delayMs);
 }
 document.addEventListener("visibilitychange", connect);
 
 function deliver(topic, value) {
   if (!subscribers.has(topic)) return;
+  reconnectIn(SILENCE_MS);
   newest.set(topic, value);
   if (topic === "sources") received = [performance.now(), Date.now()];
   for (const receive of subscribers.get(topic)) receive(value);

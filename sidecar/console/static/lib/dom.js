@@ -27,15 +27,16 @@ export function h(tag, attributes, ...children) {
   return element;
 }
 
+// A child that is left out becomes an empty text, so that its neighbours keep their positions.
 function toNodes(children) {
-  return children.flat(Infinity).filter((child) => child !== false && child != null && child !== "")
-    .map((child) => (child instanceof Node ? child : document.createTextNode(visible(child))));
+  return children.flat(Infinity).map((child) =>
+    (child instanceof Node ? child : new Text(child === false ? "" : visible(child ?? ""))));
 }
 
 /**
  * Gives an element these children, and changes only what differs, so that focus, selection, typed
- * text and scroll positions stay. An element with another `data-key` is replaced. The children of
- * an element with `data-keep` are left alone.
+ * text and scroll positions stay. Children are matched by their `data-key`, or else by position. The
+ * children of an element with `data-keep` are left alone.
  */
 export function render(parent, ...children) {
   updateChildren(parent, toNodes(children));
@@ -43,14 +44,23 @@ export function render(parent, ...children) {
 
 function updateChildren(parent, wanted) {
   const present = [...parent.childNodes];
-  wanted.forEach((node, index) => {
-    const old = present[index];
-    if (!old) parent.append(node);
-    else if (old.nodeName !== node.nodeName || old.dataset?.key !== node.dataset?.key) old.replaceWith(node);
-    else if (old.nodeType !== Node.TEXT_NODE) updateElement(old, node);
+  const byKey = new Map(present.map((old) => [old.dataset?.key, old]));
+  const unused = new Set(present);
+  const nodes = wanted.map((node, index) => {
+    const key = node.dataset?.key;
+    const old = key === undefined || present[index]?.dataset?.key === key ? present[index] : byKey.get(key);
+    if (old?.nodeName !== node.nodeName || old.dataset?.key !== key || !unused.delete(old)) return node;
+    if (old.nodeType !== Node.TEXT_NODE) updateElement(old, node);
     else if (old.data !== node.data) old.data = node.data;
+    return old;
   });
-  for (const old of present.slice(wanted.length)) old.remove();
+  for (const old of unused) old.remove();
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    // An element loses the focus when it is moved, so its neighbours move instead.
+    if (node === next || (node.parentNode === parent && node.contains(document.activeElement))) next = node.nextSibling;
+    else parent.insertBefore(node, next);
+  }
 }
 
 const SET_BY_VISITOR = new Set(["open", "data-copied"]);
