@@ -59,7 +59,7 @@ def test_reader_and_schema_accept(tmp_path, lines):
         ([EVERYWHERE, TLS, "auth: {header: X-User}"], "auth.proxies: is required"),
         (["auth: {proxies: [10.0.0.1]}"], "auth.header: is required"),
         (["auth: {header: X-User, proxies: [0.0.0.0/0]}"], "all addresses"),
-        (["auth: {header: X-User, proxies: [proxy.example]}"], "must be an IP address"),
+        (["auth: {header: X-User, proxies: [10.0.0.1, proxy.example]}"], "must be an IP address"),
         (["auth: {header: X-Forwarded-For, proxies: [10.0.0.1]}"], "who have signed in"),
         (["listen: {hosts: ['https://a.example']}"], "without scheme"),
         (["listen: {hosts: a.example}"], "must be a list"),
@@ -95,4 +95,4 @@ def test_config_check_and_show_know_the_kind(tmp_path):
     shown = {row["path"]: row["value"] for row in json.loads(run("show", "-o", "json").stdout)}
     assert shown["spec.hide"] == "[paths, reasons]"
     file.write_text(builders.CONSOLE.replace("- {id: r3", "# {id: r3"))
-    assert "must have 3 entries" in run("check", "--offline", "--strict").stderr
+    assert "must have 3 entries" in str(run("check", "--offline", "--strict").exception)
