@@ -26,7 +26,7 @@ from sidecar.core.reason import ProtocolError
 T = TypeVar("T")
 
 READ_PERIOD_S = 10
-WITNESS_WAIT_MS = 10_000  # after this time, the proof is served, and shows that cosignatures lack
+WITNESS_WAIT_MS = 30_000  # after this time, the proof is served, and shows that cosignatures lack
 
 _DECISION_ID = re.compile(r"([0-9a-f]{16})-(0|[1-9][0-9]{0,15})")
 _ASK = "Ask somebody who can read the audit log to run: epochgate proof get"
@@ -119,7 +119,7 @@ class _Proofs:
         return next((trust for trust in reversed(chain) if trust.version <= version), None)
 
     def _check_hidden(self, proof: DecisionProof) -> None:
-        fields = msgspec.to_builtins(proof.decision)
+        fields = {key: value for key, value in msgspec.to_builtins(proof.decision).items() if value}
         if self._context.hidden.record(fields) != fields:
             self._refuse_hidden("headers")
 

@@ -283,7 +283,7 @@ def test_a_decision_with_hostile_text_is_waited_for_and_stays_text(page, fleet):
 def test_the_route_waits_for_witnesses_only_while_a_decision_is_new(fleet):
     now_ms = clock.now().wall
     with closing(LogWriter(fleet.copies, "prod", "unwitnessed")) as log:
-        old, new = log.decide(now_ms - part.WITNESS_WAIT_MS - 1), log.decide(now_ms + 5000)
+        old, new = log.decide(now_ms - part.WITNESS_WAIT_MS - 1), log.decide(now_ms)
     assert "witnesses" in fleet.try_api("proof", decision=new.decision_id)[1]["waiting"]
     assert fleet.api("proof", decision=old.decision_id)["proof"]
 

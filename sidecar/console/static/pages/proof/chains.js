@@ -18,13 +18,13 @@ const known = (values = {}) => facts(...Object.entries(values).filter(([, value]
 
 // The title and the facts of each link. A link that was not reached has no values.
 const LINKS = {
-  record: (v) => [["Record ", v.index]],
+  record: (v) => [["Form of record ", v.index]],
   leaf: (v) => ["Leaf", { Hash: digest(v.leaf) }],
   tree: (v, { root }) => ["Merkle tree", v.steps && {
     Hashes: v.steps.length, Root: digest(v.root), Expected: v.root !== root && digest(root),
   }],
   checkpoint: (v) => ["Checkpoint", { Log: v.origin, Records: v.size }],
-  key: (v) => ["Key of the log", { "Key ID": digest(v.id) }],
+  key: (v) => ["Key of the log", { ID: digest(v.id), Key: digest(v.public) }],
   witnesses: (v) => ["Witnesses", {
     Needed: v.threshold,
     Signed: v.cosigners?.[0] && v.cosigners.map((one) => h("p", null, one.name, " ", time(one.atMs))),
@@ -41,18 +41,21 @@ function linkItem(link, checkpoint) {
   const [title, details] = LINKS[link.id](link.values, checkpoint);
   return h("li", { "data-link": link.id, "data-is": link.state }, icon(markOf(link), "knot icon"),
     h("header", null, h("h3", null, title), mark(markOf(link))),
-    h("div", null, h("p", null, link.text, link.state === "failed" && link.code && ` (${link.code})`), known(details)));
+    link.text && h("div", null,
+      h("p", null, link.text, link.state === "failed" && link.code && ` (${link.code})`), known(details)));
 }
 
 export const chains = ({ links }) => CHAINS.map(([title, ids]) => {
   const items = ids.split(" ").filter((id) => links[id]).map((id) => linkItem(links[id], links.checkpoint.values));
-  return items[0] && part(title, null, h("ol", { class: "chain" }, items));
+  return items[0] && part(title, null, h("ol", { class: "chain" }, items),
+    ids.split(" ").some((id) => links[id]?.state === "unreached") &&
+      h("p", { class: "soft" }, "The checks stop at a link that is broken or lacks its key."));
 });
 
 export function recordPart({ record, raw, at, links: { tree, checkpoint, key }, broken }, reasons, actions) {
   const isSigned = tree.state === "verified" && checkpoint.state === "verified";
   return part("The record", mark(isSigned ? markOf(key) : broken ? "failed" : "unchecked"), record && known({
-    Type: h("b", null, record.decision ?? record.type),
+    Type: h("b", null, { permit: "permitted request", deny: "denied request" }[record.decision] ?? record.type),
     Reason: record.reason && [reasons?.[record.reason], ` (${record.reason})`],
     Request: record.decision && h("code", null, record.method, " ", record.path),
     Rule: record.rule,

@@ -53,7 +53,7 @@ export function startViewer(root, signal, online) {
     return head(TITLE, verdict, ...["verified", "reported", "unchecked"].map((by) => {
       const { length } = Object.values(links).filter((link) => markOf(link) === by);
       return length && [plural(length, "link"), " ", mark(by)];
-    }), state.served?.withheld, onPaper(new Date().toJSON()));
+    }), state.served?.withheld, onPaper(`on ${new Date().toJSON()}`));
   }
 
   async function add(given) {
@@ -91,7 +91,8 @@ export function startViewer(root, signal, online) {
 
   function filesPart() {
     const row = (name, sha256, remove) => h("li", null, p(name, " ", digest(sha256)), button("Remove", remove));
-    const rows = state.files.map((file) => row([h("b", null, file.name), ` (${file.kind})`], file.sha256,
+    const rows = state.files.map((file) => row(
+      [h("b", null, file.name), ` (${file.kind}), ${file.version ? "fingerprint" : "SHA-256"}`], file.sha256,
       () => update({ files: state.files.filter((one) => one !== file), isChanged: false })));
     if (remembered()) rows.push(row("Remembered trust document", remembered().fingerprint, forgetTrust));
     return rows[0] && part("Your files", null, h("ul", { class: "files" }, rows));
