@@ -178,6 +178,7 @@ def test_what_clients_send_stays_text(page, fleet):
     headers = dict.fromkeys(("x-request-id", "x-model", "x-tenant", "x-user"), hostile.HEADER)
     headers |= {"traceparent": hostile.HEADER, "parent-decision": hostile.HEADER}
     sent = [
+        fleet.request(headers=headers),
         fleet.request(path=f"{CHAT}?q={hostile.PATH}", headers=headers),
         fleet.request(path=hostile.PATH, headers=headers),
         fleet.request(path="/v1/%3Cimg%20data-injected%3E" + hostile.LONG_WORD),

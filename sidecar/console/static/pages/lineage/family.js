@@ -4,9 +4,9 @@ import { go, link, params } from "../../lib/address.js";
 import { getJson } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
-import { head, mark, time } from "../../lib/parts.js";
+import { mark, time } from "../../lib/parts.js";
 import { createRecord } from "./record.js";
-import { TITLE, decisionLink, deniedText, ending, request, searchLink, sign, verdict } from "./results.js";
+import { decisionLink, deniedText, ending, head, request, searchLink, sign, verdict } from "./results.js";
 
 const UNITS = [[72e5, 36e5, "h"], [3e5, 6e4, "min"], [5e3, 1e3, "s"], [0, 1, "ms"]];
 const STEPS = 4.5; // the width of the time line; the style sheet draws a rule at each step
@@ -154,7 +154,7 @@ export function createFamily(family, firstId, redraw) {
       top.id !== family.root && ["Earlier ancestors are not shown. ", decisionLink(family.root, "Go to the oldest")],
     ];
     return [
-      head(TITLE, [`This family has ${plural(family.total, "decision")} in ${plural(family.instances, "instance")}.`,
+      head([`This family has ${plural(family.total, "decision")} in ${plural(family.instances, "instance")}.`,
         deniedText(family.denied)], ["from ", time(family.first_ms)], `for ${duration(span)}`, mark("reported"),
       params().decision && searchLink(q, q ? "Back to the search" : "All decisions"), news),
       h("div", { class: "cols" },

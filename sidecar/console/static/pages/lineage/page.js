@@ -6,7 +6,7 @@ import { h, render } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { blank } from "../../lib/parts.js";
 import { createFamily } from "./family.js";
-import { coverage, problems, results, searchLink } from "./results.js";
+import { coverage, results, searchLink, warnings } from "./results.js";
 
 const FIELDS = "id: parent: trace: subject: tenant: route: reason: instance: decision: since: until:";
 
@@ -15,7 +15,8 @@ export function mount(root, signal) {
     type: "search", "aria-label": "Search decisions", "aria-describedby": "fields", spellcheck: "false",
     placeholder: "Decision ID, trace ID, subject digest, route or reason",
   });
-  const [progress, view, index] = [1, 2, 3].map(() => h("div", { class: "page" }));
+  const [notes, view] = [h("div"), h("div", { class: "page" })];
+  const [footer, spoken] = [h("p", { class: "small soft" }), h("p", { class: "unseen", role: "status" })];
   let status = { state: "opening" };
   let address;
   let shown = {}; // what the address asks for: `found`, `family` or `error`
@@ -68,7 +69,7 @@ export function mount(root, signal) {
         h("p", null, "List their folders under ", h("code", null, "spec.logs"), " in its configuration."));
     }
     if (error && error.status !== 404) {
-      return blank("Nothing was searched.", h("p", null, error.message),
+      return blank("Nothing was searched.", h("p", null, error.message !== status.error && error.message),
         h("p", null, h("button", { onclick: reload }, "Try again")));
     }
     if (error || found?.total === 0 && !family) {
@@ -86,18 +87,16 @@ export function mount(root, signal) {
   function draw() {
     view.ariaBusy = Boolean(shown.isLoading);
     render(view, content());
-    render(index, problems(status), status.logs > 0 && shown.found?.total !== 0 && !shown.error &&
-      h("p", { class: "small soft" }, coverage(status)));
-    render(progress, status.state === "indexing" && h("p", null,
-      h("progress", { max: status.total_bytes, value: status.read_bytes, "aria-label": "Indexed" }),
-      ` The console is still reading ${plural(status.logs, "log")}, so results may be incomplete.`));
+    render(notes, warnings(status));
+    render(footer, status.logs > 0 && !view.querySelector(".blank") && coverage(status));
+    render(spoken, view.querySelector(".verdict").textContent);
   }
 
-  render(root,
+  render(root, h("h1", null, "Execution Lineage Explorer"),
     h("form", { class: "search", role: "search", onsubmit: submit }, input, h("button", null, "Search"),
       h("p", { id: "fields", class: "small soft" }, "Paste a value, or combine ", h("code", null, FIELDS),
         " as in ", searchLink("decision:deny since:15m"))),
-    progress, view, index);
+    notes, view, footer, spoken);
   subscribe("lineage", (value) => {
     status = value;
     followIndex();

@@ -14,8 +14,7 @@ export function createRecord(node, redraw) {
   else getJson("lineage/record", { decision: node.id })
     .catch((error) => ({ error: error.message })).then((value) => redraw((answer = value)));
 
-  const children = node.children > 0 && ["Children", [searchLink(`parent:${node.id}`, count(node.children)),
-    node.denied_below > 0 && [", ", searchLink(`parent:${node.id} decision:deny`, "only denials")]]];
+  const children = node.children > 0 && ["Children", searchLink(`parent:${node.id}`, count(node.children))];
 
   function draw() {
     const { record, meaning, copies, error } = answer;

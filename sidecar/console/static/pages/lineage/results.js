@@ -3,9 +3,8 @@
 import { link, params } from "../../lib/address.js";
 import { h } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
-import { head, icon, mark, part, table, time } from "../../lib/parts.js";
+import { icon, mark, part, table, time } from "../../lib/parts.js";
 
-export const TITLE = "Execution Lineage Explorer";
 const ENDS = { abort: "aborted", error: "failed", late: "sent too late", delegated: "left to another proxy" };
 const toTop = () => scrollTo(0, 0);
 
@@ -14,6 +13,9 @@ export const decisionLink = (id, text = id) => h("a", { href: link("lineage", { 
 export const request = ({ method, path }) => h("code", null, `${method} ${path}`.trim() || "unreadable request");
 export const deniedText = (n) => n > 0 && h("span", { class: "bad" }, ` ${plural(n, "was", "were")} denied.`);
 export const sign = ({ decision }) => icon({ permit: "yes", deny: "no" }[decision], `icon ${decision}`);
+
+export const head = (sentence, ...under) => h("div", { class: "head" }, h("p", { class: "verdict" }, sentence),
+  h("p", { class: "under" }, under.map((fact) => fact && h("span", null, fact))));
 
 export function verdict({ decision, reason }) {
   if (decision === "deny") return h("b", { class: "bad" }, `denied ${reason}`);
@@ -35,7 +37,7 @@ export function results(found, news) {
     h("td", null, sign(one), " ", verdict(one)), h("td", null, ending(one)),
     h("td", { class: "soft" }, one.instance)));
   return [
-    head(TITLE, [q ? `${total} match${found.total === 1 ? "es" : ""}.` : `The logs contain ${total}.`,
+    head([q ? `${total} match${found.total === 1 ? "es" : ""}.` : `The logs contain ${total}.`,
       found.is_counted && deniedText(found.denied)],
     ...Object.entries(found.conditions).map(([name, value]) =>
       [`${name} `, typeof value === "number" ? time(value) : h("code", null, value)]),
@@ -52,7 +54,12 @@ export const coverage = ({ logs = 0, decisions = 0, first_ms: first, last_ms: la
   `The index covers ${plural(logs, "log")} with ${plural(decisions, "decision")}`,
   decisions > 0 && [", from ", time(first), " to ", time(last)], "."];
 
-export const problems = ({ problems: list, problem_count: total }) => total > 0 &&
-  part(h("span", { class: "bad" }, `Decisions may be missing from ${plural(total, "log")}`), mark("reported"),
-    h("ul", { class: "problems" }, list.map(({ folder, problem }) => h("li", null, h("code", null, folder), problem))),
-    total > list.length && `and ${count(total - list.length)} more`);
+export const warnings = ({ state, error, logs, read_bytes: value, total_bytes: max, problems, problem_count: n }) => [
+  state === "indexing" && h("p", { class: "note" }, h("progress", { max, value, "aria-label": "Indexed" }),
+    ` The console is still reading ${plural(logs, "log")}, so results may be incomplete.`),
+  error && h("p", { class: "note" }, error),
+  n > 0 && h("details", { class: "note problems", open: n < 3 },
+    h("summary", null, `Decisions may be missing from ${plural(n, "log")}.`),
+    problems.map(({ folder, problem }) => h("p", null, h("code", null, folder), problem)),
+    n > problems.length && `and ${count(n - problems.length)} more`),
+];
