@@ -17,7 +17,7 @@ from sidecar.config.roles.console import SOCKET_VARIABLE
 # Reads process IDs until its input closes, which happens if the command is killed with SIGKILL.
 _END_ORPHANS = 'while read -r id; do ids="$id $ids"; done; kill $ids'
 _ENDING_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
-_CONSOLE_NICENESS = 10  # its search index must not take CPU time from the gate and the service
+_CONSOLE_NICENESS = 5  # the gate and the service get CPU time before its search index does
 
 
 class _Child(Process):
