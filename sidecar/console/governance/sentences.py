@@ -19,8 +19,8 @@ _EFFECTS = {
     NONE: "differs from epoch {}, but no decision changes.",
     LOOSENS: "permits more or requires less than epoch {}. It tightens nothing.",
     TIGHTENS: "permits less or requires more than epoch {}. It loosens nothing.",
-    EITHER: "may permit both more and less than epoch {}. A change that is marked as either can "
-    "work in both directions.",
+    EITHER: "may permit both more and less than epoch {}. Check each change, or try the policy "
+    "on recorded requests with epochgate policy replay.",
 }
 
 

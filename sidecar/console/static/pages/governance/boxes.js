@@ -2,7 +2,7 @@
 
 import { link, params } from "../../lib/address.js";
 import { h } from "../../lib/dom.js";
-import { count, plural } from "../../lib/format.js";
+import { plural } from "../../lib/format.js";
 import { facts, hash, mark, notice, part, table, time } from "../../lib/parts.js";
 import { confirmFingerprint, forgetTrust } from "../../verify/remembered.js";
 
@@ -13,7 +13,8 @@ const ROLES = {
 const LABELS = {
   "audit: beats": "log keeps beats", "audit: receipts": "clients get receipts", "audit: headers": "recorded headers",
   "audit: subject": "header of the caller", "audit: tenant": "header of the tenant",
-  "budgets: max age": "longest lease", "parent: max age": "parent decision lasts", "parent: required": "parent is required",
+  "budgets: max age": "longest lease", "parent: max age": "parent decision lasts",
+  "parent: required": "parent is required",
 };
 const tag = (name, className) => (...content) => h(name, { class: className }, content);
 export const [p, div, code, soft, warning] = [tag("p"), tag("div"), tag("code"), tag("span", "soft"), tag("p", "soon")];
@@ -29,18 +30,20 @@ export const failure = (what, { why }) => notice("closed", `${what} does not ver
 export const forgetButton = () => h("button", { onclick: forgetTrust }, "Forget my fingerprint");
 
 export const box = (title, result, draw) => (result.by === "failed" ? failure(title, result)
-  : part(title, markOf(result), result.why && p(soft(result.why)), result.body && draw(result.body)));
+  : part([title, " ", soft(result.body?.name)], markOf(result),
+    result.why && p(soft(result.why)), result.body && draw(result.body)));
 
 // Lists all fields that are set, so that no requirement is left out.
 const settings = (fields, prefix = "") => Object.entries(fields).flatMap(([key, value]) => {
   const path = prefix + key.replace(/_ms$/, "").replaceAll("_", " ");
   const name = LABELS[path] ?? path;
-  if (key === "_type" || value == null || value.length === 0) return [];
+  if (/^( type|name|audit: overflow)$/.test(path) || value == null || value.length === 0) return [];
   if (typeof value === "boolean") return [[name, value ? "yes" : "no"]];
-  if (key.endsWith("_ms")) return value ? [[name, value % 1e3 ? `${value} ms` : `${count(value / 1e3)} s`]] : [];
-  return value instanceof Object && !value.map ? settings(value, `${name}: `) : [[name, [value].flat().join(", ")]];
+  if (value >= 0 && /_ms$/.test(key)) return value ? [[name, `${value / 1e3} s`]] : [];
+  const isNested = typeof value === "object" && !Array.isArray(value);
+  return isNested ? settings(value, `${name}: `) : [[name, [value].flat().join(", ")]];
 });
-const digest = (name, { sha256 }) => ["digest", [hash(sha256), toSigned(name)]];
+const digest = (name, { sha256 }) => ["digest", [hash(sha256), " ", toSigned(name)]];
 const clauses = (text, list = []) => list.map((one) =>
   div(soft(`${text} ${one.name ?? one.key}: `), code((one.expression ?? one.value_expression).text)));
 
@@ -58,7 +61,7 @@ const policyParts = ({ rules, mode, rollout, variables, validations, annotations
   ]),
   clauses("variable", variables), clauses("each permit requires", validations), clauses("records", annotations),
   facts(...settings(rest), last),
-  rollout && [warning("The other instances use this policy:"), policyParts(rollout.otherwise)],
+  rollout && [warning(`The others use ${rollout.otherwise.name}:`), policyParts(rollout.otherwise)],
 ];
 
 export const fileBoxes = (epoch, policy, routes, profile) => [
@@ -72,7 +75,8 @@ export const fileBoxes = (epoch, policy, routes, profile) => [
   profile && box("Profile", profile, (body) => facts(...settings(body), digest("profile", profile))),
   box(`Epoch ${epoch.body.seq}`, epoch, ({ enforcement, scope, runtime, telemetry, audit, removes, ...body }) =>
     facts(["valid", [time(body.not_before), " to ", time(body.not_after)]], ["profile", body.profile.name],
-      ...settings({ enforcement, activation: body.activation.mode, only: scope, runtime, telemetry, audit, removes }),
+      ["replaces the last one", body.activation.mode === "lease" ? "when its leases end" : "at once"],
+      ...settings({ enforcement, only: scope, runtime, telemetry, audit, removes }),
       digest("epoch", epoch))),
 ];
 
@@ -94,7 +98,8 @@ export const keysBox = (trust, inForce) => box(`Trust document ${trust.body.vers
     const { keyids, threshold } = roles[role];
     const key = (id) => div(code(id.slice(0, 16)), " ",
       inForce.some((one) => one?.role === role && one.signers.includes(id)) && word("signed"));
-    return keyids[0] && row([role, div(soft(signs))], `${threshold} of ${keyids.length}`, keyids.map(key));
+    return keyids[0] && row([role, div(soft(`signs ${signs}`))], `${threshold}\xa0of\xa0${keyids.length}`,
+      keyids.map(key));
   })),
   facts(...revoked.map(({ keyid, reason, at }) =>
     ["revoked", [code(keyid.slice(0, 16)), " ", quote(reason), " ", time(at)]]),

@@ -58,7 +58,8 @@ function drawTop(state, news, epoch) {
   return [
     failed("A halt or clear", ...state.orders), failed("The beat", beat), failed("The epoch", epoch),
     halts[0] && notice("closed",
-      `${isStale() ? "Was halted" : "Halted"}: ${halts[1] ? `${halts.length} halts` : scopeText(halts[0].body.scope)}.`,
+      `${isStale() ? "Was halted" : "Halted"}: ${scopeText(halts[0].body.scope)}${
+        halts[1] ? `, and ${halts.length - 1} more` : ""}.`,
       halts.map((one) => [
         p(halts[1] && h("b", null, `${scopeText(one.body.scope)}: `), quote(one.body.reason), " Requested by ",
           quote(one.body.requested_by), " at ", time(one.body.issued_at), ", ",
@@ -88,7 +89,8 @@ async function drawRest(state, news, epoch, log) {
     const [policy, routes, profile] = await Promise.all(["policy", "routes", "profile"].map((key) =>
       own.body[key].name !== "baseline" && (service && !entries.body ? entries : loadFile(own.body[key], own))));
     named.set("epoch", epoch).set("policy", policy).set("routes", routes).set("profile", profile);
-    const note = entries.body && p(`${service} ${entries.body.has(service) ? "has an entry" : "uses the default"}.`);
+    const note = entries.body && part(`Service ${service}`, markOf(entries),
+      p(entries.body.has(service) ? "It has an entry, which is applied below." : "It uses the default."));
     left.push(service ? note : own.body.services && servicesBox(entries, chosen),
       fileBoxes(own, policy, routes, profile));
   }
