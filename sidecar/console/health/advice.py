@@ -33,7 +33,11 @@ def explain(cause: str) -> dict[str, object]:
             "The last report does not show that the gate is open now. The report may be old, the "
             "lease in it has ended, or a halt was published after it."
         )
-        advice, commands = "If this lasts longer than a few seconds, ask the fleet.", [_FLEET]
+        advice = (
+            "If this lasts or returns, ask the fleet directly. If the instances serve, the console "
+            "reads their reports too slowly, and needs more CPU time."
+        )
+        commands = [_FLEET]
     else:
         title = f"Unknown reason code ({cause})"
         means = "The sidecar is probably a newer version than this console."

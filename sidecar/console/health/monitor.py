@@ -20,6 +20,7 @@ from sidecar.fleet_view.authorities import beats_read
 
 FIRST_PAUSE_S = 0.3  # a sidecar reports every 250 ms by default
 PAUSE_MIN_S, PAUSE_MAX_S = 0.2, 0.7
+PAUSE_HURRIED_S = 0.02
 IDLE_MIN_S, IDLE_MAX_S = 10.0, 60.0
 IDLE_S_PER_INSTANCE = 0.05  # keeps the reads for the history below 1 % of a core
 LINGER_MS = 3_000  # reading goes on after the last visitor, who may only be changing the page
@@ -38,6 +39,16 @@ class Observation:
     at: Now
     sightings: Sequence[Sighting]
     departed: Sequence[str] = ()
+
+
+def pause_s(read_s: float, ttl_s: float) -> float:
+    """Return the pause after a read that took `read_s`.
+
+    The result of a read is shown until the next read has ended. That must be well within a lease,
+    or the page could no longer count any instance as serving.
+    """
+    usual_s = min(max(PAUSE_MIN_S, 2 * read_s), PAUSE_MAX_S)
+    return max(PAUSE_HURRIED_S, min(usual_s, ttl_s / 2 - 2 * read_s))
 
 
 class Monitor:
@@ -109,7 +120,7 @@ class Monitor:
                 await self._add(reading, replies)
             self._is_current.set()
             self._on_read()
-            await asyncio.sleep(min(max(PAUSE_MIN_S, 2 * (loop.time() - began_s)), PAUSE_MAX_S))
+            await asyncio.sleep(pause_s(loop.time() - began_s, self._peers.ttl_ms / 1000))
             if not self._has_visitors() and (reading is None or reading.is_settled):
                 return
 

@@ -6,6 +6,7 @@ import pytest
 
 from sidecar.console.health import advice, census, differences, overview, validations
 from sidecar.console.health.history import SPAN_MS, STEP_MS, History, Sample, sample
+from sidecar.console.health.monitor import pause_s
 from sidecar.console.health.reading import read_reports
 from sidecar.core.objects.halt import OrderSet, Scope
 from sidecar.core.objects.report import AuditHead
@@ -150,6 +151,11 @@ def test_a_sample_leaves_out_what_is_not_reported():
 @pytest.mark.parametrize("cause", [*BY_CODE, "EG999", "silent", "unknown", "closed"])
 def test_each_cause_has_advice_and_a_command(cause):
     assert all(advice.explain(cause).values())
+
+
+@pytest.mark.parametrize("read_s", [0.01, 0.3, 0.6, 0.9])
+def test_the_next_read_ends_within_half_of_a_lease(read_s):
+    assert 0 < pause_s(read_s, 4.0) <= 2.0 - 2 * read_s
 
 
 class FakePeer:

@@ -86,7 +86,7 @@ function verdict({ rows, at_ms: atMs }) {
   if (isStale()) return ["At ", time(atMs), `, ${share} served.`];
   if (!total) return "No instance reports.";
   const are = (number, what) => ` ${count(number)} ${number === 1 ? "is" : "are"} ${what}.`;
-  return [`${share} ${serving === 1 ? "serves" : "serve"}.`,
+  return [`${share} ${serving === 1 || total === 1 ? "serves" : "serve"}.`,
     closed > 0 && h("span", { class: "bad" }, are(closed, "closed")),
     unknown > 0 && h("span", { class: "late" }, are(unknown, "not known"))];
 }
