@@ -153,6 +153,13 @@ def test_thousands_of_children_of_a_missing_parent_are_folded_and_paged(page, fl
     expect_focus(page, ids[100])
     assert [key for key, _ in tree(page)[1:-1]] == ids[:200]
 
+    # A new status must not draw all rows again; that would remove the attribute.
+    page.locator(ROWS).first.evaluate("(row) => row.dataset.untouched = 'yes'")
+    log.decide(3000)
+    log.sign()
+    expect(page.locator(".news")).to_contain_text("Refresh")
+    expect(page.locator(ROWS).first).to_have_attribute("data-untouched", "yes")
+
     page.locator(".record").get_by_role("link", name="2,000").click()
     page.get_by_role("link", name="Older").click()
     expect(page.get_by_role("heading", name="Older decisions")).to_be_visible()
@@ -179,7 +186,7 @@ def test_what_clients_send_stays_text(page, fleet):
     headers |= {"traceparent": hostile.HEADER, "parent-decision": hostile.HEADER}
     sent = [
         fleet.request(headers=headers),
-        fleet.request(path=f"{CHAT}?q={hostile.PATH}", headers=headers),
+        fleet.request(path=f"{CHAT}?q=';alert(1)//%3Cimg%3E", headers=headers),
         fleet.request(path=hostile.PATH, headers=headers),
         fleet.request(path="/v1/%3Cimg%20data-injected%3E" + hostile.LONG_WORD),
         fleet.request(method="'`&|<b>"),

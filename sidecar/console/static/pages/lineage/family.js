@@ -56,12 +56,20 @@ export function createFamily(family, firstId, redraw) {
   function fold(node) {
     node.isOpen = !node.isOpen;
     if (node.isOpen && !node.kids.length) loadChildren(node);
+    update();
   }
 
   function update() {
     const hasFocus = document.activeElement.closest("[role=treegrid]");
     redraw();
-    if (hasFocus) document.querySelector("[role=row][tabindex='0']")?.focus();
+    if (hasFocus) showFocus();
+  }
+
+  function showFocus() {
+    for (const row of document.querySelectorAll("[aria-level]")) {
+      row.tabIndex = row.dataset.key === focused ? 0 : -1;
+      if (!row.tabIndex) row.focus();
+    }
   }
 
   function activate({ key, node, isMore }) {
@@ -88,7 +96,7 @@ export function createFamily(family, firstId, redraw) {
     event.preventDefault();
     focused = row.key;
     action();
-    update();
+    showFocus();
   }
 
   // `lines` says for each level whether its line continues below this row.
@@ -114,7 +122,6 @@ export function createFamily(family, firstId, redraw) {
       event.stopPropagation();
       focused = node.id;
       fold(node);
-      update();
     };
     return [sign(node),
       h("div", null, node.missing ? h("code", null, node.id) : request(node),
@@ -142,7 +149,7 @@ export function createFamily(family, firstId, redraw) {
     h("div", { role: "gridcell", class: "track" }, !isMore && !node.missing && bar(node)));
   }
 
-  function draw(news) {
+  function draw() {
     const [top] = family.nodes;
     const { q } = params();
     rows = [...flatten(top, [])];
@@ -156,7 +163,7 @@ export function createFamily(family, firstId, redraw) {
     return [
       head([`This family has ${plural(family.total, "decision")} in ${plural(family.instances, "instance")}.`,
         deniedText(family.denied)], ["from ", time(family.first_ms)], `for ${duration(span)}`, mark("reported"),
-      params().decision && searchLink(q, q ? "Back to the search" : "All decisions"), news),
+      params().decision && searchLink(q, q ? "Back to the search" : "All decisions")),
       h("div", { class: "cols" },
         h("section", { class: "part w8 family" }, notes.map((note) => note && h("p", { class: "note" }, note)),
           h("div", { role: "treegrid", "aria-label": "Decisions, each below its parent" },

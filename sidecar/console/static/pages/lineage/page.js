@@ -3,7 +3,7 @@
 import { go, link, params } from "../../lib/address.js";
 import { getJson, subscribe } from "../../lib/api.js";
 import { h, render } from "../../lib/dom.js";
-import { plural } from "../../lib/format.js";
+import { count } from "../../lib/format.js";
 import { blank } from "../../lib/parts.js";
 import { createFamily } from "./family.js";
 import { coverage, results, searchLink, warnings } from "./results.js";
@@ -17,7 +17,7 @@ export function mount(root, signal) {
   });
   const [notes, view] = [h("div"), h("div", { class: "page" })];
   const [footer, spoken] = [h("p", { class: "small soft" }), h("p", { class: "unseen", role: "status" })];
-  let status = { state: "opening" };
+  let status = {};
   let address;
   let shown = {}; // what the address asks for: `found`, `family` or `error`
 
@@ -46,7 +46,7 @@ export function mount(root, signal) {
     if (mine !== shown || signal.aborted) return;
     shown = answer;
     root.dataset.ready = "";
-    followIndex();
+    draw();
   }
 
   function reload() {
@@ -54,19 +54,25 @@ export function mount(root, signal) {
     load();
   }
 
-  // Results change only when the visitor asks for it, unless there are none yet.
+  // The status changes several times a second. Results change only on request, unless there are none.
   function followIndex() {
-    const isEmpty = shown.error ? shown.error.status !== 400 : shown.found?.total === 0;
-    if (isEmpty && !shown.isLoading && shown.seen !== status) reload();
-    else draw();
+    const { error, found, isLoading, seen = status } = shown;
+    const added = status.decisions - (seen.decisions ??= status.decisions);
+    const isEmpty = error ? error.status !== 400 : found?.total === 0;
+    if (isEmpty && !isLoading && (added || seen.state !== status.state)) return reload();
+    const news = view.querySelector(".news");
+    if (!news) render(view, content());
+    else render(news, added > 0 && h("button", { class: "link", onclick: reload }, `Refresh (${count(added)} new)`));
+    render(notes, warnings(status));
+    render(footer, news && coverage(status));
+    render(spoken, view.querySelector(".verdict").textContent);
   }
 
   function content() {
     const { error, family, found, q } = shown;
     if (error?.status === 400) return blank("This search is not valid.", h("p", null, error.message));
     if (status.state === "off") {
-      return blank("This console reads no audit logs.",
-        h("p", null, "List their folders under ", h("code", null, "spec.logs"), " in its configuration."));
+      return blank("This console reads no audit logs.", h("p", null, "Add their folders to spec.logs."));
     }
     if (error && error.status !== 404) {
       return blank("Nothing was searched.", h("p", null, error.message !== status.error && error.message),
@@ -78,18 +84,13 @@ export function mount(root, signal) {
         q && h("p", null, searchLink("", "Show the newest decisions")));
     }
     if (!family && !found) return blank("Searching the index.");
-    const added = status.decisions - (shown.seen.decisions ??= status.decisions);
-    const news = added > 0 &&
-      h("button", { class: "link", onclick: reload }, `Refresh (${plural(added, "new decision")} in the logs)`);
-    return family ? family.draw(news) : results(found, news);
+    return family ? family.draw() : results(found);
   }
 
   function draw() {
     view.ariaBusy = Boolean(shown.isLoading);
     render(view, content());
-    render(notes, warnings(status));
-    render(footer, status.logs > 0 && !view.querySelector(".blank") && coverage(status));
-    render(spoken, view.querySelector(".verdict").textContent);
+    followIndex();
   }
 
   render(root, h("h1", null, "Execution Lineage Explorer"),

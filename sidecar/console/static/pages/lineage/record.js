@@ -9,8 +9,7 @@ import { decisionLink, ending, request, searchLink, sign, verdict } from "./resu
 
 export function createRecord(node, redraw) {
   let answer = { error: "Reading the record." };
-  if (node.missing) answer.error = "Its children name this decision, but no log that this console reads has it. " +
-    "It was pruned, or the log of its pod is in another folder.";
+  if (node.missing) answer.error = "This parent was pruned, or the console does not read the log of its pod.";
   else getJson("lineage/record", { decision: node.id })
     .catch((error) => ({ error: error.message })).then((value) => redraw((answer = value)));
 

@@ -15,7 +15,7 @@ export const deniedText = (n) => n > 0 && h("span", { class: "bad" }, ` ${plural
 export const sign = ({ decision }) => icon({ permit: "yes", deny: "no" }[decision], `icon ${decision}`);
 
 export const head = (sentence, ...under) => h("div", { class: "head" }, h("p", { class: "verdict" }, sentence),
-  h("p", { class: "under" }, under.map((fact) => fact && h("span", null, fact))));
+  h("p", { class: "under" }, under.map((fact) => fact && h("span", null, fact)), h("span", { class: "news" })));
 
 export function verdict({ decision, reason }) {
   if (decision === "deny") return h("b", { class: "bad" }, `denied ${reason}`);
@@ -29,7 +29,7 @@ export function ending({ decision, title, outcome, status, dur_us: us, end_reaso
   return outcome ? `${ENDS[outcome]}${us === null ? "" : ` after ${took}`} ${reason ?? ""}` : "no end recorded";
 }
 
-export function results(found, news) {
+export function results(found) {
   const { q, before } = params();
   const total = `${found.is_counted ? "" : "More than "}${plural(found.total, "decision")}`;
   const rows = found.decisions.map((one) => h("tr", null,
@@ -41,7 +41,7 @@ export function results(found, news) {
       found.is_counted && deniedText(found.denied)],
     ...Object.entries(found.conditions).map(([name, value]) =>
       [`${name} `, typeof value === "number" ? time(value) : h("code", null, value)]),
-    mark("reported"), news),
+    mark("reported")),
     h("div", { class: "results" }, part(before ? "Older decisions" : "Newest decisions",
       found.denied > 0 && !found.conditions.decision && searchLink(`${q ?? ""} decision:deny`.trim(), "Only denials"),
       table("Decisions", ["Time", "Request", "Decision", "Result", "Instance"], rows),
