@@ -66,7 +66,9 @@ def test_ctrl_c_ends_all_processes_also_paused_and_restarted_ones(tmp_path, flag
         try:
             token = next(line for line in demo.stdout if "#token=" in line).split("=")[1].strip()
             for action in ("kill", "start", "silence", "cut"):
-                faults = press(tmp_path, token, action)["faults"]
+                state = press(tmp_path, token, action)
+            faults = state["faults"]
+            assert bool(state["family"]) == (flag == "--keep")
             assert (faults["authority"], faults["peers"], faults["sidecar"]) == (True, True, False)
             assert faults["policy"] == (flag == "--keep")  # as the sixth claim has left it
             os.killpg(demo.pid, signal.SIGINT)  # as a terminal does

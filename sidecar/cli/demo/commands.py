@@ -11,7 +11,7 @@ import click
 
 from sidecar import clock
 from sidecar.cli.demo.claims import BrokenError, Claims
-from sidecar.cli.demo.fleet import DemoFleet
+from sidecar.cli.demo.fleet import DemoFleet, policy_text
 from sidecar.cli.demo.serving import serve_until_interrupted
 from sidecar.cli.demo.stay import stay
 from sidecar.cli.http_client import curl_command
@@ -82,6 +82,9 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     with running(fleet):
         console.print_text(f"files: {fleet.folder}")
         fleet.prepare()
+        if keep:  # the console then has a family of decisions from the start
+            second = policy_text(lists_models=False, has_parents=True)
+            (fleet.folder / "policy-2.yaml").write_text(second)
         fleet.start()
         fleet.wait_for_beat()
         all_hold = asyncio.run(check_claims(fleet))

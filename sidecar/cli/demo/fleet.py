@@ -15,9 +15,7 @@ from sidecar.core.request import parent_decision
 
 TIMING = Timing(ttl=2000, skew=250, interval=200, publish=100, poll=100, timeout=200)
 PARENT_KEY = "parent.key"
-POLICY_WITH_PARENTS = POLICY.replace(
-    "  rules:\n", "  parent: {maxAge: 5m, required: false}\n  rules:\n"
-)
+PARENTS = "  parent: {maxAge: 5m, required: false}\n"
 
 
 class DemoFleet(Fleet):
@@ -27,7 +25,8 @@ class DemoFleet(Fleet):
         folder: An existing folder for this run.
         timing: Time limits of authority and sidecars.
         count: Number of sidecars.
-        has_console: Whether to add what only the console shows: a witness and parent decisions.
+        has_console: Whether to add what only the console shows: a witness, and the key for parent
+            decisions.
     """
 
     def __init__(
@@ -55,8 +54,6 @@ class DemoFleet(Fleet):
         key = self.folder / PARENT_KEY
         key.touch(mode=0o600)
         key.write_text(randomness.fresh_bytes(parent_decision.KEY_BYTES).hex() + "\n")
-        (self.folder / "policy.yaml").write_text(POLICY_WITH_PARENTS + MODELS)
-        (self.folder / "policy-2.yaml").write_text(POLICY_WITH_PARENTS)
 
     @property
     def sidecar(self) -> Sidecar:
@@ -75,6 +72,11 @@ class DemoFleet(Fleet):
         for sidecar in self.sidecars:
             sidecar.start()
             sidecar.wait_for("its gate opens", partial(_is_open, sidecar))
+
+
+def policy_text(*, lists_models: bool, has_parents: bool) -> str:
+    """Return a policy of the demo."""
+    return POLICY + MODELS * lists_models + PARENTS * has_parents
 
 
 def halt(fleet: Fleet, reason: str) -> str:

@@ -16,8 +16,8 @@ from typing import assert_never
 import msgspec
 
 from sidecar.cli.demo.controls.channel import Plan, Reply, Request
-from sidecar.cli.demo.fleet import POLICY_WITH_PARENTS, clear, halt
-from sidecar.cli.local_fleet.fleet import EPOCH_KEYS, MODELS, Fleet
+from sidecar.cli.demo.fleet import clear, halt, policy_text
+from sidecar.cli.local_fleet.fleet import EPOCH_KEYS, Fleet
 from sidecar.cli.local_fleet.processes import Process
 from sidecar.cli.output import console
 
@@ -98,8 +98,8 @@ class Supervisor:
             case "start":
                 self._resume(self._sidecar)
                 self._sidecar.wait_until_listening()
-            case "restrict" | "restore":
-                return self._issue_epoch(lists_models=request.operation == "restore")
+            case "issue":
+                return self._issue_epoch(request)
             case "halt":
                 halt(fleet, "a visitor of the demo pressed the button")
             case "clear":
@@ -116,14 +116,14 @@ class Supervisor:
             else:
                 process.send(signal.SIGCONT)
 
-    def _issue_epoch(self, *, lists_models: bool) -> int:
+    def _issue_epoch(self, request: Request) -> int:
         # Not policy.yaml, which the visitor may be editing.
         name = "policy-of-button.yaml"
-        (self._fleet.folder / name).write_text(POLICY_WITH_PARENTS + MODELS * lists_models)
-        reason = "models are listed again" if lists_models else "models are not listed"
+        text = policy_text(lists_models=request.lists_models, has_parents=request.has_parents)
+        (self._fleet.folder / name).write_text(text)
         output = self._fleet.command(
             "epoch", "issue", "--config", "authority.yaml", "--policy", name, "--keep",
-            "--reason", reason, *EPOCH_KEYS, "-o", "json",
+            "--reason", request.reason, *EPOCH_KEYS, "-o", "json",
         )  # fmt: skip
         return int(json.loads(output)["epoch"])
 

@@ -246,8 +246,9 @@ def test_a_console_without_a_demo_says_how_to_start_one(visitor, demo):
     assert visitor.problems == []
 
 
-def test_the_other_pages_have_a_family_and_a_witness_to_show(demo):
-    root = control(demo, "GET", "/state")[1]["family"]
+def test_the_other_pages_have_a_family_and_a_witness_to_show(page, demo):
+    press(page, "Call agents")
+    root = page.get_by_role("link", name="which agent").get_attribute("href").partition("=")[2]
     family = run_command(demo.folder, "audit", "lineage", root, "sidecar/audit").out
     assert len(set(re.findall(r"\b[0-9a-f]{16}-\d+", family))) == 7
     assert "EG207" in family

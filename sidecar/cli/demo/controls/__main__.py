@@ -12,7 +12,6 @@ import aiohttp
 from sidecar.cli.demo.controls import routes
 from sidecar.cli.demo.controls.actions import Actions
 from sidecar.cli.demo.controls.channel import Channel
-from sidecar.cli.demo.controls.family import send_family
 from sidecar.cli.demo.controls.observer import Observer
 from sidecar.cli.local_fleet.processes import HOST
 from sidecar.telemetry import http_server
@@ -26,7 +25,7 @@ async def serve(connection: socket.socket) -> None:
     plan = await channel.read_plan()
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=SILENCE_S, sock_read=SILENCE_S)
     async with aiohttp.ClientSession(timeout=timeout) as session, asyncio.TaskGroup() as tasks:
-        observer = Observer(plan, session, await send_family(session, plan.gate_urls))
+        observer = Observer(plan, session)
         await observer.start()
         app = routes.build(plan, observer, Actions(plan, channel, observer))
         runner = await http_server.serve(app, [socket.create_server((HOST, plan.port))])

@@ -13,7 +13,7 @@ from redis.exceptions import RedisError
 
 from sidecar import clock
 from sidecar.audit.read import tail
-from sidecar.cli.demo.controls.channel import Channel, OperationError, Plan
+from sidecar.cli.demo.controls.channel import Channel, OperationError, Plan, Request
 from sidecar.cli.demo.controls.observer import Observer
 
 _PERMIT = re.compile(rb'"decision":"permit","decision_id":"([^"]+)"')
@@ -52,6 +52,7 @@ BUTTONS = {
     "kill": ("Kill the sidecar", "No record will be missing."),
     "start": ("Start the sidecar", "It will continue its audit log."),
     "repair": ("Repair everything", "Undoes all faults."),
+    "family": ("Call agents", "Sends seven related requests."),
 }
 
 
@@ -85,7 +86,7 @@ class Actions:
             await self._observer.visit()
             await self._observer.look()
             faults = self.faults
-            if name != "repair" and not any(
+            if name not in ("repair", "family") and not any(
                 name == (fault.undo if faults[fault.name] else fault.cause) for fault in FAULTS
             ):
                 return
@@ -132,32 +133,54 @@ class Actions:
                 await asyncio.to_thread(observer.peer.remove_forgery)
                 return "The forged epoch and its beat were deleted."
             case "restrict" | "restore":
-                seq = await call(name)
-                observer.on_policy(seq, is_restricted=name == "restrict")
+                reason = "models are not listed" if name == "restrict" else "models are listed"
+                seq = await self._issue(
+                    reason, is_restricted=name == "restrict", has_parents=observer.has_parents
+                )
                 return f"The command has ended. It signed epoch {seq} with two keys."
             case "clear":
                 await self._clear(tries_one_key=not is_repair)
                 return "The command has ended. It cleared the halt with two keys."
+            case "family":
+                await self._call_agents()
+                return "An agent and the agents that it called sent seven requests."
             case "kill":
-                await call(name)
+                await call(Request(name))
                 self._tell("key", "The sidecar was killed with SIGKILL.")
                 return await asyncio.to_thread(compare_with_upstream, self._plan)
             case "silence" | "resume" | "cut" | "reconnect" | "halt" | "start":
-                await call(name)
+                await call(Request(name))
                 return _DONE[name]
             case _:
                 raise AssertionError(name)
+
+    async def _issue(self, reason: str, *, is_restricted: bool, has_parents: bool) -> int:
+        seq = await self._channel.call(
+            Request("issue", reason=reason, lists_models=not is_restricted, has_parents=has_parents)
+        )
+        self._observer.on_policy(seq, is_restricted=is_restricted, has_parents=has_parents)
+        return seq
+
+    async def _call_agents(self) -> None:
+        observer = self._observer
+        if observer.gate is None or observer.gate["reason"]:
+            raise OperationError("agents need an open gate; press Repair everything")
+        if not observer.has_parents:
+            # Not in the first policy, because `policy replay` could then not replay its denials.
+            reason = "agents may call agents"
+            await self._issue(reason, is_restricted=observer.is_restricted, has_parents=True)
+        await observer.send_family()
 
     async def _clear(self, *, tries_one_key: bool) -> None:
         for halt_id in self._observer.content.halts:
             if tries_one_key:
                 try:
-                    await self._channel.call("clear", halt_id, 1)
+                    await self._channel.call(Request("clear", halt_id, 1))
                 except OperationError as error:
                     self._tell("no", f"One resume key was refused: {error}.")
                 else:
                     raise OperationError("one resume key was enough, but two should be needed")
-            await self._channel.call("clear", halt_id, 2)
+            await self._channel.call(Request("clear", halt_id, 2))
 
     def _tell(self, icon: str, text: str) -> None:
         self._observer.story.tell(clock.now().wall, icon, text)

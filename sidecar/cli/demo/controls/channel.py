@@ -12,7 +12,7 @@ import msgspec
 from sidecar.cli.local_fleet.processes import HOST
 
 Operation = Literal[
-    "silence", "resume", "cut", "reconnect", "restrict", "restore", "halt", "clear", "kill", "start"
+    "silence", "resume", "cut", "reconnect", "issue", "halt", "clear", "kill", "start"
 ]
 
 
@@ -54,11 +54,23 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Request(msgspec.Struct, frozen=True):
-    """What the command is asked to do. `halt_id` and the number of `keys` belong to `clear`."""
+    """What the command is asked to do.
+
+    Attributes:
+        operation: What to do.
+        halt_id: For `clear`: the halt.
+        keys: For `clear`: the number of keys that sign.
+        reason: For `issue`: the reason of the epoch.
+        lists_models: For `issue`: whether the policy permits the list of models.
+        has_parents: For `issue`: whether the policy checks parent decisions.
+    """
 
     operation: Operation
     halt_id: str = ""
     keys: int = 0
+    reason: str = ""
+    lists_models: bool = True
+    has_parents: bool = False
 
 
 class Reply(msgspec.Struct, frozen=True):
@@ -88,13 +100,13 @@ class Channel:
         async for line in self._reader:
             self._replies.put_nowait(msgspec.json.decode(line, type=Reply))
 
-    async def call(self, operation: Operation, halt_id: str = "", keys: int = 0) -> int:
+    async def call(self, request: Request) -> int:
         """Let the command carry out an operation, and return its result.
 
         Raises:
             OperationError: it has failed.
         """
-        self._writer.write(msgspec.json.encode(Request(operation, halt_id, keys)) + b"\n")
+        self._writer.write(msgspec.json.encode(request) + b"\n")
         reply = await self._replies.get()
         if reply.error:
             raise OperationError(reply.error)

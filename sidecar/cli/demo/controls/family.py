@@ -1,21 +1,32 @@
 """Send requests as an agent that calls other agents would, for the Lineage Explorer."""
 
 import asyncio
+import contextlib
 import itertools
 from collections.abc import Mapping, Sequence
+from http import HTTPStatus
 
 import aiohttp
 
 from sidecar import randomness
 from sidecar.cli.demo.client import Client, Stream
+from sidecar.cli.demo.controls.channel import OperationError
+
+ADOPTION_S = 20
 
 
 async def send_family(session: aiohttp.ClientSession, urls: Sequence[str]) -> str | None:
     """Send seven related requests to the sidecars in turn, and return the ID of the first decision.
 
     The policy denies one request, and another one is denied because this one is its parent.
+
+    Raises:
+        OperationError: no sidecar uses a policy that checks parent decisions.
     """
-    gates = itertools.cycle(urls)
+    ready = [url for url in urls if await _gives_tokens(Client(session, url))]
+    if not ready:
+        raise OperationError("no sidecar uses the policy for agents; press Repair everything")
+    gates = itertools.cycle(ready)
     trace = randomness.fresh_bytes(16).hex()
 
     def client(parent: Mapping[str, str]) -> Client:
@@ -39,3 +50,14 @@ async def send_family(session: aiohttp.ClientSession, urls: Sequence[str]) -> st
         await complete(denied.headers, 1)
         await complete(await complete(root.headers, 5), 3)
     return root.headers.get("x-epochgate-decision-id")
+
+
+async def _gives_tokens(client: Client) -> bool:
+    """Wait until a sidecar has adopted the policy; return False if it does not permit requests."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(ADOPTION_S):
+            while (answer := await client.ask()).status == HTTPStatus.OK:
+                if "x-epochgate-token" in answer.headers:
+                    return True
+                await asyncio.sleep(0.1)
+    return False

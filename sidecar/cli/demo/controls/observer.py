@@ -16,7 +16,8 @@ import aiohttp
 from sidecar import clock
 from sidecar.audit.read import tail
 from sidecar.cli.demo.client import Answer, Client, Stream
-from sidecar.cli.demo.controls.channel import Plan
+from sidecar.cli.demo.controls.channel import OperationError, Plan
+from sidecar.cli.demo.controls.family import send_family
 from sidecar.cli.demo.controls.story import Story
 from sidecar.cli.demo.controls.third_peer import Content, ThirdPeer
 from sidecar.core.instant import boot_after
@@ -38,7 +39,6 @@ class Observer:
     Args:
         plan: Where the fleet is.
         session: Session for all requests.
-        family: ID of the first decision of a family.
 
     Attributes:
         gate: The last answer of the sidecar's status port, or None if it gave none.
@@ -48,17 +48,20 @@ class Observer:
         models: The last response to a request for the list of models.
         streams: The previous stream and the current one.
         is_restricted: Whether the newest epoch denies the list of models.
+        has_parents: Whether it checks parent decisions.
+        family: ID of the first decision of the last family.
     """
 
-    def __init__(self, plan: Plan, session: aiohttp.ClientSession, family: str | None) -> None:
-        self.family, self.story, self.peer = family, Story(plan.ttl_ms), ThirdPeer(plan)
+    def __init__(self, plan: Plan, session: aiohttp.ClientSession) -> None:
+        self.family: str | None = None
+        self.story, self.peer = Story(plan.ttl_ms), ThirdPeer(plan)
         self.gate: dict[str, Any] | None = None
         self.content = Content()
         self.leases: deque[tuple[int, int | None]] = deque(maxlen=int(WINDOW_MS / 1e3 / LOOK_S))
         self.chats: deque[Answer] = deque(maxlen=int(WINDOW_MS / 1e3 / PROBE_S))
         self.models: Answer | None = None
         self.streams: deque[Stream] = deque(maxlen=2)
-        self.is_restricted = False
+        self.is_restricted = self.has_parents = False
         self._plan, self._session = plan, session
         self._client = Client(session, plan.gate_urls[0])
         self._position = tail.Position(0, 0)
@@ -70,6 +73,9 @@ class Observer:
     async def start(self) -> None:
         """Learn the state of the fleet. The story leaves out what has happened before."""
         await self.ask_for_models()
+        if self.has_parents:
+            with contextlib.suppress(OperationError):  # the page then offers a button
+                await self.send_family()
         await self.look()
         self.story.begin(clock.now().wall, "The demo has started")
         self.story.expect_results()
@@ -106,17 +112,23 @@ class Observer:
             for record in await asyncio.to_thread(self._read_records):
                 self.story.read(record)
 
+    async def send_family(self) -> None:
+        """Send a family of requests."""
+        self.family = await send_family(self._session, self._plan.gate_urls)
+
     async def ask_for_models(self) -> None:
         """Request the list of models, which shows the policy even if it was changed by hand."""
         answer = self.models = await self._client.ask("GET", "/v1/models")
         if answer.status == OK or answer.reason == Reason.POLICY_DENY.code:
             epoch = int(answer.headers.get("x-epochgate-epoch", 0))
-            self.on_policy(epoch, is_restricted=answer.status != OK)
+            has_token = "x-epochgate-token" in answer.headers
+            self.on_policy(epoch, is_restricted=answer.status != OK, has_parents=has_token)
 
-    def on_policy(self, epoch: int, *, is_restricted: bool) -> None:
-        """Remember whether an epoch denies the list of models, unless a newer one is known."""
+    def on_policy(self, epoch: int, *, is_restricted: bool, has_parents: bool) -> None:
+        """Remember what the policy of an epoch does, unless a newer one is known."""
         if epoch >= self._policy_epoch:
             self._policy_epoch, self.is_restricted = epoch, is_restricted
+            self.has_parents = has_parents
 
     async def _read_status(self) -> dict[str, Any] | None:
         with contextlib.suppress(aiohttp.ClientError, TimeoutError):

@@ -91,7 +91,7 @@ function live(state, problem, pressed, press) {
       h("div", { class: "w3 mid4 stack" }, part("Cause a fault", null, h("div", { class: "acts" }, buttons))),
       h("div", { class: "w5 mid8 stack" }, client(state), lease(state)),
       h("div", { class: "w4 mid12 stack pair" },
-        part("Who hears whom", mark("reported"), partiesChart(state)), story(state))),
+        part("Who hears whom", mark("reported"), partiesChart(state)), story(state, press))),
   ];
 }
 
@@ -125,12 +125,13 @@ function lease(state) {
 
 const delay = (ms) => (ms < 10e3 ? `${count(ms)} ms` : duration(ms));
 
-function story({ story: steps, family }) {
+function story({ story: steps, family, running }, press) {
   const event = (step) => ({ at_ms: at, icon: name, text, decision }) => h("li", null,
     h("span", { class: "soft num small" }, `+${delay(at - step.at_ms)}`),
     icon(name, BAD_ICONS.includes(name) ? "icon bad" : "icon"), h("span", null, text, " ", evidence(decision)));
-  const href = link("lineage", { decision: family });
-  return part("What happened", family && h("a", { class: "small", href }, "A family of decisions"),
+  const agents = family ? h("a", { href: link("lineage", { decision: family }) }, "See which agent called which")
+    : h("button", { onclick: (e) => press(e, "family") }, running === "family" ? "Working …" : "Call agents");
+  return part("What happened", h("span", { class: "small" }, agents),
     h("div", { class: "scroll happened", tabindex: 0, role: "group", "aria-label": "Events, newest button first" },
       steps.map((step) => [h("h3", null, step.title, " ", time(step.at_ms)),
         h("ol", null, step.events.map(event(step)))])));
