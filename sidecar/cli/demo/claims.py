@@ -120,9 +120,10 @@ class Claims:
     async def lost_quorum(self) -> tuple[str, str]:
         """Freeze two peers: the beats of the third do not suffice."""
         with paused(*self._fleet.peers[:2]):
-            answer = await self._client.until(UNAVAILABLE, TIMING.ttl / 1000 + 2)
+            limit_s = TIMING.ttl / 1000 + 2
+            causes = await self._wait_for_cause("EG801", limit_s)
+            answer = await self._client.until(UNAVAILABLE, limit_s)
             expect(answer, "still permitted with one peer of three")
-            causes = (await self._state())["causes"]
             expect("EG801" in causes, f"causes are {causes}")
         expect(await self._client.until(OK, RECOVER_S), "did not recover")
         return f"EG102 because of {', '.join(causes)}; recovered", "quorum 2 of 3"
@@ -236,6 +237,15 @@ class Claims:
         async with self._session.get(url) as response:
             state: dict[str, Any] = await response.json()
             return state
+
+    async def _wait_for_cause(self, code: str, limit_s: float) -> list[str]:
+        """Return the causes. A short lease can end before a round has failed and named one."""
+        deadline = clock.now().boot + int(limit_s * 1e9)
+        while True:
+            causes: list[str] = (await self._state())["causes"]
+            if code in causes or clock.now().boot >= deadline:
+                return causes
+            await asyncio.sleep(0.02)
 
     async def _peer_results(self, peer: str) -> Counter[str]:
         """Return how often the sidecar got each result from a peer."""
