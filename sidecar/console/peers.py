@@ -14,6 +14,7 @@ from sidecar.authority.signing.peer_objects import READ_MAX_BYTES
 from sidecar.clock import Clock
 from sidecar.config.sections import PeerAddress
 from sidecar.console.peer_view import View
+from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import ReadPeer, WriteCommand
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.objects import beat
@@ -250,8 +251,8 @@ class PeerWatcher:
         self._on_news()
 
 
-def _beat_numbers(raws: Mapping[str, bytes]) -> dict[str, int]:
-    numbers = {}
+def _beat_numbers(raws: Mapping[KeyId, bytes]) -> dict[str, int]:
+    numbers: dict[str, int] = {}
     for issuer, raw in raws.items():
         with suppress(ProtocolError):
             numbers[issuer] = beat.parse_unverified(raw).seq

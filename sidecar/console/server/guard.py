@@ -21,7 +21,7 @@ _OTHER_HOST = (
     "The console does not answer to this host name. Use its address, or add the name to "
     "spec.listen.hosts."
 )
-_ENTER = "Enter the token of this console. Its operator has it in the file spec.auth.tokenFile."
+_ENTER = "Enter the token. The operator of this console has it in the file of auth.tokenFile."
 _PROXY = "Open the console through the proxy at which you sign in. Its operator knows the address."
 
 

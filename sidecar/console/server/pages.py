@@ -25,7 +25,8 @@ _MESSAGE = """\
 <link rel="icon" href="static/icon.svg">
 <link rel="stylesheet" href="static/console.css">
 <main><section class="blank">
-<h1 class="verdict">{title}</h1>
+<h1>Epochgate</h1>
+<p class="verdict">{title}</p>
 <p role="alert">{text}</p>
 {form}
 </section></main>
