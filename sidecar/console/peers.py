@@ -62,10 +62,16 @@ class Reader:
     Args:
         address: The peer.
         last_error: Returns why the peer is known to be down, or None. Reads then fail at once.
+        timeout_ms: Time limit of one read.
     """
 
-    def __init__(self, address: PeerAddress, last_error: Callable[[], PeerError | None]) -> None:
-        self._peer = Peer(address, TIMEOUT_MS)
+    def __init__(
+        self,
+        address: PeerAddress,
+        last_error: Callable[[], PeerError | None],
+        timeout_ms: int = TIMEOUT_MS,
+    ) -> None:
+        self._peer = Peer(address, timeout_ms)
         self._last_error = last_error
         self._turn = asyncio.Lock()
 
@@ -152,12 +158,14 @@ class PeerWatcher:
         lengths = (seen.beat.body.ttl_ms for seen in self.view.beats.values())
         return min(limit_ms, max(lengths, default=limit_ms))
 
-    def connect(self) -> tuple[Reader, ...]:
+    def connect(self, timeout_ms: int = TIMEOUT_MS) -> tuple[Reader, ...]:
         """Return one more connection to each peer, for the functions of `peer_objects`.
 
         Call this once for each part. The connections open when they are first used.
         """
-        readers = [Reader(one, partial(self._errors.get, one.id)) for one in self._addresses]
+        readers = [
+            Reader(one, partial(self._errors.get, one.id), timeout_ms) for one in self._addresses
+        ]
         self._readers += readers
         return tuple(readers)
 
