@@ -228,7 +228,6 @@ def test_a_file_of_the_wrong_kind_is_named_and_hides_the_last_verdict(offline, f
         "a": ("", "is empty"),
         "b": (key, "is a private key"),
         "c": (b"PK\x03\x04\x00\xff", "is not a text file"),
-        "d": (b" " * 5_300_000, "is too large"),
         "e": (json.loads(files["proof.json"])["grounds"]["epoch"], "is an epoch"),
         "f": (f"{record}\n{record}\n", "contains several audit records"),
         "g": ((fleet.folder / "policy.yaml").read_text(), "is a policy or a configuration"),
@@ -241,6 +240,9 @@ def test_a_file_of_the_wrong_kind_is_named_and_hides_the_last_verdict(offline, f
     for name, (_, cause) in wrong.items():
         says(offline, f"{name} {cause}")
     assert states(offline) == {}
+    (fleet.folder / "large.json").write_bytes(b" " * 5_300_000)
+    offline.locator("input[type=file]").set_input_files(fleet.folder / "large.json")
+    says(offline, "large.json is too large")
     press(offline, "Continue")
     says(offline, SOUND)
     choose(offline, {"cut.json": files["proof.json"][:-200]})
