@@ -5,7 +5,7 @@ import pytest
 from sidecar.console.governance.archive import Archive
 from sidecar.console.peer_view import View
 from sidecar.console.server.answers import ApiError
-from sidecar.core import canonical
+from sidecar.core import canonical, envelope
 from sidecar.core.objects import trust as trust_document
 from sidecar.core.peers import redis_keys
 from tests import builders
@@ -51,10 +51,12 @@ async def test_a_lost_epoch_ends_the_list_and_a_replaced_one_is_an_error():
     assert await status_of(archive.epochs(2, 1)) == 502
 
 
-@pytest.mark.parametrize("stripped", [0, 1])
-async def test_one_peer_cannot_remove_the_signatures_of_an_earlier_epoch(stripped):
+@pytest.mark.parametrize("key", ["0" * 64, "f" * 64], ids=["sorted first", "sorted last"])
+async def test_one_peer_cannot_remove_the_signatures_of_an_earlier_epoch(key):
     archive, peers, keys = chain_on_two_peers(2)
-    peers[stripped].values[keys[0]] = builders.epoch_bytes(TRUST, signed_by=1)
+    sealed = envelope.parse(peers[0].values[keys[0]], 65536)
+    unsigned = envelope.assemble(sealed.payload_type, sealed.unverified_payload, {key: bytes(64)})
+    peers[0].values[keys[0]] = unsigned
     assert (await archive.epochs(1, 1))[0].raw == builders.epoch_bytes(TRUST)
 
 

@@ -55,11 +55,12 @@ const policyParts = ({ rules, mode, rollout, variables, validations, annotations
       rule.paths.map((path) => div(code(`${rule.methods.join(", ") || "any method"} ${path}`))),
       rule.headers.map((one) => div(soft("with header "), code(`${one.name}: ${one.value}`))),
       clauses("when", rule.conditions), clauses("requires", rule.validations),
-      rule.in_flight.drain_ms && soft(`may outlast the lease by ${rule.in_flight.drain_ms} ms`),
+      rule.in_flight.drain_ms && soft(`may outlast the lease by ${rule.in_flight.drain_ms / 1e3} s`),
     ], word(rule.action))),
     row(soft("no rule"), "any other request", word("deny")),
   ]),
-  clauses("variable", variables), clauses("each permit requires", validations), clauses("records", annotations),
+  [clauses("variable", variables), clauses("each permit requires", validations), clauses("records", annotations)]
+    .flat().map((line) => p(...line.childNodes)),
   facts(...settings(rest), last),
   rollout && [warning(`The others use ${rollout.otherwise.name}:`), policyParts(rollout.otherwise)],
 ];
@@ -105,7 +106,7 @@ export const keysBox = (trust, inForce) => box(`Trust document ${trust.body.vers
     ["revoked", [code(keyid.slice(0, 16)), " ", quote(reason), " ", time(at)]]),
     ["fingerprint", [code(trust.sha256), " ", toSigned(trust.sha256)]]),
   trust.source === "server" ? h("label", null,
-    warning("All checks rely on this document, which this server has sent. Enter the fingerprint of your own copy:"),
+    warning("All checks rely on this document from the server. Paste the fingerprint of your copy and press Enter:"),
     h("input", { pattern: "[0-9a-f]{64}", required: true, onchange: confirm }))
     : trust.source && [p("It is, or follows, the document that you have confirmed."), forgetButton()],
 ]);
