@@ -74,8 +74,7 @@ class Tracker:
         """Return the sightings of a read at `now`, which came `pause_ms` after the previous one."""
         before = self._by_key
         self._by_key = {
-            one.member.key_id: before.pop(one.member.key_id, None) or _Memory(one.name)
-            for one in instances
+            one.member.key_id: before.pop(one.member.key_id, _Memory(one.name)) for one in instances
         }
         present = {one.name for one in instances}
         # Between two rare reads an instance can shut down unseen, so it must have been silent.

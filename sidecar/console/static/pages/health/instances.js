@@ -1,4 +1,4 @@
-// All instances: as squares, as a table, or by service.
+// The instances as squares, as a table, or by service.
 
 import { go, link, params } from "../../lib/address.js";
 import { isStale, sources } from "../../lib/api.js";
@@ -6,7 +6,7 @@ import { h, render } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
 import { badge, command, mark, part, table, time } from "../../lib/parts.js";
 
-const FEW = 12; // instances that are listed rather than drawn
+const LISTED_MAX = 12;
 const SQUARES_MAX = 1200;
 const NAMED_SERVICES_MAX = 16;
 const PAGE = 40;
@@ -78,27 +78,33 @@ function asServices(rows) {
       summary(one.members), bar(one), [...new Set(one.members.flatMap((row) => row.cause ?? []))].join(", ")));
 }
 
-/** Fills the place that `instances` has left, but only if a square has changed. */
+/** Fills the place that `instances` has left. Only changed squares are created again. */
 export function drawSquares(root, all) {
   const field = root.querySelector(".field");
   if (!field) return;
-  const rows = matching(all);
-  const drawn = isStale() + location.search + rows.map((row) => row.name + look(row) + row.cause);
-  if (field.drawn === drawn) return;
-  field.drawn = drawn;
-  const [chosen, start] = [params().instance, here({ instance: null })];
-  // Only the squares that need attention are offered to the keyboard. The table has all.
-  const square = (row, index) => h("a", {
-    href: `${start}${start.includes("?") ? "&" : "?"}instance=${row.name}`, "data-is": look(row), "data-first": !index,
-    title: `${row.name}: ${row.state} ${row.kind === "closed" ? row.cause : row.notes}`,
-    tabindex: !row.cause && -1, "aria-hidden": !row.cause && "true", "aria-current": row.name === chosen && "true",
+  const services = byService(matching(all));
+  const isNamed = services.length <= NAMED_SERVICES_MAX;
+  const box = () => h("div", { class: "cells", "data-keep": true });
+  render(field, !isNamed ? box() : services.map(([service, members]) => h("section", null,
+    h("h3", null, h("a", { href: link("health", { service }) }, service), h("span", null, summary(members))), box())));
+  const { instance: chosen, ...query } = params();
+  const start = link("health", { ...query, instance: "x" }).slice(0, -1);
+  field.querySelectorAll(".cells").forEach((cells, index) => {
+    const old = [...cells.children];
+    for (const row of isNamed ? services[index][1] : services.flatMap(([, members]) => members)) {
+      // The keyboard reaches only the squares that need attention. The table has all.
+      const attributes = {
+        href: start + row.name, "data-is": look(row), "aria-current": row.name === chosen && "true",
+        title: `${row.name}: ${row.cause ?? row.state} ${row.notes}`,
+        tabindex: !row.cause && -1, "aria-hidden": !row.cause && "true",
+      };
+      const [before, drawn] = [old.shift(), Object.values(attributes).join()];
+      if (before?.drawn === drawn) continue;
+      cells.insertBefore(Object.assign(h("a", attributes), { drawn }), before ?? null);
+      before?.remove();
+    }
+    for (const square of old) square.remove();
   });
-  const services = byService(rows);
-  render(field, services.length > NAMED_SERVICES_MAX
-    ? h("div", { class: "cells many" }, services.map(([, members]) => members.map(square)))
-    : services.map(([service, members]) => h("section", null,
-      h("h3", null, h("a", { href: link("health", { service }) }, service), h("span", null, summary(members))),
-      h("div", { class: "cells" }, members.map(square)))));
 }
 
 function allReports({ all = {}, verifyAll }) {
@@ -110,20 +116,17 @@ function allReports({ all = {}, verifyAll }) {
 }
 
 export function instances({ rows: all, checks }) {
-  if (!all.length) {
-    return part("Instances", null, h("p", null, "A sidecar appears here when it starts."),
-      command("epochgate run sidecar --config sidecar.yaml"));
-  }
+  if (!all.length) return part("Start a sidecar", null, command("epochgate run sidecar --config sidecar.yaml"));
   const [rows, query] = [matching(all), params()];
   const views = rows.length > SQUARES_MAX ? ["services", "table"] : ["squares", "table", "services"];
-  const usual = rows.length <= FEW || (query.service && rows.length > SQUARES_MAX) ? "table" : views[0];
+  const usual = rows.length <= LISTED_MAX || (query.service && rows.length > SQUARES_MAX) ? "table" : views[0];
   const view = views.includes(query.view) ? query.view : usual;
   const filters = ["service", "reason", "fails", "note"].filter((name) => query[name]);
   return part(rows.length < all.length ? `${count(rows.length)} of ${plural(all.length, "instance")}` : "Instances",
     h("nav", { class: "line views", "aria-label": "View" }, views.map((name) =>
       h("a", { href: here({ view: name, page: null }), "aria-current": name === view && "true" }, name))),
     h("div", { class: "line tools" },
-      (all.length > FEW || query.q) && h("input", {
+      (all.length > LISTED_MAX || query.q) && h("input", {
         type: "search", value: query.q, placeholder: "Find by name", "aria-label": "Find by name",
         oninput: ({ target }) => go(here({ q: target.value, page: null }), { replace: true }),
       }),

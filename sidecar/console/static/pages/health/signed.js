@@ -6,7 +6,7 @@ import { openBeat, openReport } from "../../verify/objects.js";
 import { openServerTrust } from "../../verify/remembered.js";
 import { whyNotVerifiable } from "../../verify/signatures.js";
 
-const BATCH = 20; // reports between two pauses, in which the page can be drawn
+const BATCH = 20;
 
 export function verifier(redraw, signal) {
   const unable = whyNotVerifiable();
@@ -47,7 +47,7 @@ export function verifier(redraw, signal) {
       const opened = await openReport(fromBase64(raw), sources().domain);
       return !name || opened.body.instance === name ? opened : { by: "failed", why: "It is of another instance." };
     }),
-    /** Verifies all reports of one read. That is too much work to repeat for each update. */
+    /** Verifies all reports of one read. That is too slow for each update. */
     async verifyAll() {
       checks.all = { isBusy: true };
       redraw();
