@@ -1,4 +1,4 @@
-// The chosen instance: its state now, and its signed report.
+// The chosen instance and its signed report.
 
 import { link } from "../../lib/address.js";
 import { h } from "../../lib/dom.js";
@@ -7,7 +7,7 @@ import { facts, hash, icon, mark, part, time } from "../../lib/parts.js";
 import { explanation } from "./causes.js";
 import { backlog, here, lease, stateOf } from "./instances.js";
 
-/** The list of the validations; `result` returns "+", "-" or "?", and a text. */
+/** `result` returns "+", "-" or "?", and a text. */
 export const eight = (names, result) => h("ol", { class: "eight" }, names.map((name, index) => {
   const [sign, text] = result(index);
   return h("li", { "data-is": sign }, icon({ "+": "yes", "-": "no" }[sign]), name, h("span", null, text));
@@ -20,7 +20,8 @@ function signedReport({ by, why, body, signers }) {
     ["Lease then", duration(body.lease_ms_left)],
     ["Epoch", body.epoch ? h("a", { href: link("governance", { epoch: body.epoch.seq }) }, body.epoch.seq) : "none"],
     ["Policy", body.policy_sha256 ? hash(body.policy_sha256) : "none"],
-    ["Service", [h("a", { href: link("governance", { service: body.service }) }, body.service), `, region ${body.region}`]],
+    ["Service", h("a", { href: link("governance", { service: body.service }) }, body.service)],
+    ["Region", body.region],
     ["Version", body.build],
     ["Checkpoint", body.audit ? `covers ${count(body.audit.size)} records` : "not reported"],
     ["Its own key", hash(signers[0])]));

@@ -80,7 +80,8 @@ export const validations = ({ rows, validation_names: names }) => reported("The 
 
 export const differences = ({ differences: all }) => reported("What differs",
   facts(...all.map(({ what, service, values, others }) => [what, [
-    service && `${service}: `, values.map(([value, n]) => `${value} on ${others ? plural(n, "instance") : "all"}`).join("; "), " ",
+    service && `${service}: `,
+    values.map(([value, n]) => `${value} on ${others ? plural(n, "instance") : "all"}`).join("; "), " ",
     others > 0 && h("a", { class: "late", href: link("health", { note: what, service }) }, "Show"),
   ]])),
   !all.some(({ service }) => service) && note("Policy, routes, code and files are the same within each service."));

@@ -1,4 +1,4 @@
-// The Infrastructure Health Dashboard: its data, and the order of its parts.
+// The data of the health page, and the order of its parts.
 
 import { params } from "../../lib/address.js";
 import { getJson, isStale, serverNow, sources, subscribe } from "../../lib/api.js";
@@ -23,7 +23,8 @@ export function mount(root, signal) {
   async function load(key, query, use = (answer) => answer) {
     if (loading.has(key)) return;
     loading.add(key);
-    state[key] = await getJson(`health/${key}`, query, signal).then(use, (error) => ({ ...query, error: error.message }));
+    state[key] = await getJson(`health/${key}`, query, signal)
+      .then(use, ({ message }) => ({ ...query, error: message }));
     loading.delete(key);
     redraw();
   }
@@ -41,7 +42,7 @@ export function mount(root, signal) {
     frame ||= requestAnimationFrame(() => {
       frame = 0;
       if (signal.aborted || !newest || !sources()) return;
-      const fleet = isStale() ? lastRead : newest;
+      const fleet = isStale() ? { ...lastRead, peers: newest.peers } : newest;
       state.rows = readRows(fleet, isStale() ? 0 : serverNow() - fleet.at_ms);
       render(root, fleet.at_ms ? dashboard({ ...fleet, ...state, checks }) : unread(fleet));
       drawSquares(root, state.rows);
@@ -68,7 +69,7 @@ export function mount(root, signal) {
   return update;
 }
 
-/** Returns the instances as objects. One whose lease has ended since the read no longer counts as serving. */
+/** An instance whose lease has ended since the read does not count as serving. */
 function readRows({ columns, instances: lists }, ageMs) {
   return lists.map((values) => {
     const row = {};
