@@ -18,6 +18,7 @@ from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.lease.authority_watch import AuthorityWatch, Beats
 from sidecar.fleet_view.authorities import beats_read
 
+READ_TIMEOUT_MS = 5_000  # the reports of a large fleet take several megabytes
 FIRST_PAUSE_S = 0.3  # a sidecar reports every 250 ms by default
 PAUSE_MIN_S, PAUSE_MAX_S = 0.2, 0.7
 PAUSE_HURRIED_S = 0.02
@@ -67,7 +68,7 @@ class Monitor:
 
     def __init__(self, peers: PeerWatcher, now: Clock, on_read: Callable[[], None]) -> None:
         self._peers, self._now, self._on_read = peers, now, on_read
-        self._readers = peers.connect()
+        self._readers = peers.connect(READ_TIMEOUT_MS)
         self._tracker = Tracker()
         self._observation: Observation | None = None
         self._is_current, self._is_wanted = asyncio.Event(), asyncio.Event()
