@@ -181,6 +181,16 @@ def test_an_empty_result_fills_itself_and_a_list_waits_for_the_visitor(page, fle
     expect_verdict(page, "2 decisions match.")
 
 
+def test_shows_the_progress_of_the_index(page, fleet, family):
+    """A real index is ready too soon, so the browser gets a prepared event."""
+    status = fleet.api("lineage") | {"state": "indexing", "read_bytes": 1, "total_bytes": 4}
+    event = f"event: lineage\ndata: {json.dumps(status)}\n\n"
+    page.route("**/api/events*", lambda r: r.fulfill(body=event, content_type="text/event-stream"))
+    visit(page, fleet)
+    expect(page.get_by_role("progressbar")).to_have_js_property("position", 0.25)
+    expect(page.locator(".note")).to_contain_text("results may be incomplete")
+
+
 def test_what_clients_send_stays_text(page, fleet):
     headers = dict.fromkeys(("x-request-id", "x-model", "x-tenant", "x-user"), hostile.HEADER)
     headers |= {"traceparent": hostile.HEADER, "parent-decision": hostile.HEADER}
