@@ -128,8 +128,9 @@ def test_a_new_epoch_appears_with_its_rules_its_difference_and_its_bytes(page, f
 
 def test_each_of_500_services_shows_its_own_entry(page, fleet):
     fleet.issue(POLICY)
+    rollout = "{percent: 10, otherwise: policy.yaml}"
     (fleet.folder / "own.yaml").write_text(
-        POLICY.replace("spec:", "spec:\n  mode: observe") + MODELS
+        POLICY.replace("spec:", f"spec:\n  mode: observe\n  rollout: {rollout}") + MODELS
     )
     names = [*hostile.NAMES, *(f"s{number}" for number in range(497))]
     options = [f"--for={name}" for name in names]
@@ -141,7 +142,8 @@ def test_each_of_500_services_shows_its_own_entry(page, fleet):
         expect(box(page, "From epoch")).to_contain_text("and 488 more")
         page.get_by_role("link", name="constructor", exact=True).click()
         expect(verdict(page)).to_contain_text("governs constructor.")
-        expect(box(page, "Policy")).to_contain_text(re.compile("Observe mode.*/v1/models"))
+        shown = "Observe mode.*Rollout: 10%.*/v1/models.*The others use agents.*no-admin"
+        expect(box(page, "Policy")).to_contain_text(re.compile(shown))
         expect(mark_of(page, "Policy")).to_have_text(VERIFIED)
         visit(page, fleet, "?service=other")
         expect(box(page, "Policy").locator("tbody tr")).to_have_count(3)
