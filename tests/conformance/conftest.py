@@ -13,7 +13,7 @@ from tests.integration.forks import forked_fleets
 @pytest.fixture(scope="module")
 def deployment(tmp_path_factory):
     deployment = Deployment(tmp_path_factory.mktemp("conformance"))
-    with forked_fleets(), running(deployment):
+    with forked_fleets("sidecar.processes.console"), running(deployment):
         deployment.prepare()
         asyncio.run(deployment.launch())
         yield deployment

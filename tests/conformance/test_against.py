@@ -22,4 +22,6 @@ def test_a_running_sidecar_conforms_and_its_upstream_gets_no_request(deployment)
     ]
     results = {row["item"]: row["result"] for row in document["items"]}
     assert (results["3.1"], results["4.6"]) == ("held", "not run")
+    assert results["11.1"] == "not run"
+    assert "needs the console" in document["items"][-1]["seen"]
     assert deployment.received_ids() == before

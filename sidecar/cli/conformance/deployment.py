@@ -42,6 +42,7 @@ class Deployment(Fleet):
     Attributes:
         here: The first sidecar.
         there: The second sidecar.
+        console: The web console. It runs only after a check has started it.
     """
 
     def __init__(self, folder: Path, limit_s: float = PATIENCE_S) -> None:
@@ -49,6 +50,7 @@ class Deployment(Fleet):
         self.limit_s = limit_s
         self.here = self._add_gate("here")
         self.there = self._add_gate("there")
+        self.console = self.add_console()
 
     @property
     def gates(self) -> tuple[Gate, Gate]:

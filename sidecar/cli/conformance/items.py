@@ -1,4 +1,4 @@
-"""The requirements of EG-PROTOCOL-001, sections 1 to 10, and how Epochgate meets each of them.
+"""The requirements of EG-PROTOCOL-001, sections 1 to 11, and how Epochgate meets each of them.
 
 The sentence that closes a section of the document is a requirement too.
 """
@@ -16,6 +16,7 @@ SECTIONS = {
     8: "Synchronization Traceability Requirements",
     9: "Governance Synchronization Lifecycle Flow",
     10: "Deployment Contexts",
+    11: "Public Governance Infrastructure",
 }
 
 
@@ -29,6 +30,7 @@ class Item:
         mechanism: How Epochgate meets the requirement.
         codes: Reason codes of a denial if it is not met.
         missing: What is not implemented; empty if everything is.
+        needs: What its checks need beyond a sidecar, for the row of checks that did not run.
     """
 
     id: str
@@ -36,12 +38,15 @@ class Item:
     mechanism: str
     codes: str = ""
     missing: str = ""
+    needs: str = ""
 
     @property
     def section(self) -> int:
         """Number of the section."""
         return int(self.id.partition(".")[0])
 
+
+_CONSOLE = "the console of the test deployment: run epochgate conformance --only 11"
 
 # fmt: off
 ITEMS: tuple[Item, ...] = (
@@ -265,6 +270,22 @@ ITEMS: tuple[Item, ...] = (
     Item("10.8", "distributed runtime synchronization",
          "the profile distributed requires freshness by nonce, and 3 of 5 peers",
          "EG108 EG205 EG801"),
+
+    Item("11.1", "public governance console",
+         "the console shows epochs, policies, keys and halts, and the browser verifies their "
+         "signatures", needs=_CONSOLE),
+    Item("11.2", "runtime governance demo",
+         "epochgate demo --stay serves a page whose buttons cause faults in a real fleet",
+         needs=_CONSOLE),
+    Item("11.3", "public governance proof viewer",
+         "the console serves the proof of a decision, and the browser verifies each of its links",
+         needs=_CONSOLE),
+    Item("11.4", "infrastructure health dashboard",
+         "the console shows the signed reports of all sidecars, with reasons and advice",
+         needs=_CONSOLE),
+    Item("11.5", "execution lineage explorer",
+         "the console searches the audit logs of all sidecars, and shows related decisions as a "
+         "tree", needs=_CONSOLE),
 )
 # fmt: on
 

@@ -51,7 +51,8 @@ def _row(item: Item, results: Sequence[Result], available: Sequence[str]) -> Row
         note = f"; missing: {item.missing}" if item.missing else ""
         return Row(item, names, most_specific.seen + note, PART if item.missing else HELD)
     if available:
-        return Row(item, (), f"by {', '.join(available)}", NOT_RUN)
+        needs = f", which needs {item.needs}" if item.needs else ""
+        return Row(item, (), f"by {', '.join(available)}{needs}", NOT_RUN)
     return Row(item, (), item.missing or "nothing checks this", GAP)
 
 

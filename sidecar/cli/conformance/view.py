@@ -78,7 +78,7 @@ class View:
     ) -> Answer:
         """Send a request as a client."""
         body = {"model": "demo", "max_tokens": 1} if method == "POST" else None
-        return await self._request(method, self.inbound + path, body, headers)
+        return await self.request(method, self.inbound + path, body, headers)
 
     async def stream(self, tokens: int, on_start: Callable[[Answer], None] | None = None) -> Answer:
         """Request a streamed completion, and return as much of it as arrives.
@@ -99,7 +99,7 @@ class View:
 
     async def get(self, path: str) -> Answer:
         """Send a GET request to the status port."""
-        return await self._request("GET", self.status + path)
+        return await self.request("GET", self.status + path)
 
     async def state(self) -> State:
         """Return `/v1/state`."""
@@ -142,13 +142,14 @@ class View:
         records = [json.loads(line) for line in lines if line[:1] == b"{" and line[-1:] == b"}"]
         return [record for record in records if not types or record["type"] in types]
 
-    async def _request(
+    async def request(
         self,
         method: str,
         url: str,
         body: Mapping[str, object] | None = None,
         headers: Mapping[str, str] | None = None,
     ) -> Answer:
+        """Send a request to a URL; `body` is sent as JSON."""
         assert self.session is not None, "connected"
         try:
             async with self.session.request(method, url, json=body, headers=headers) as response:

@@ -13,7 +13,7 @@ from sidecar.cli.conformance.items import BY_ID, ITEMS
 from sidecar.core.reason import BY_CODE
 
 # Number of items in each section; in sections 1 to 8, the closing sentence is one of them.
-SIZES = {1: 7, 2: 7, 3: 9, 4: 9, 5: 7, 6: 7, 7: 7, 8: 8, 9: 10, 10: 8}
+SIZES = {1: 7, 2: 7, 3: 9, 4: 9, 5: 7, 6: 7, 7: 7, 8: 8, 9: 10, 10: 8, 11: 5}
 
 
 def test_every_section_has_all_its_items_in_order() -> None:

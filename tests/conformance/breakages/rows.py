@@ -175,5 +175,15 @@ BREAKAGES = (
              "proxy/http1/request_parser.py", "if method not in METHODS:", "if False:"),
     Breakage("verified_log", "records-not-linked", "prev is not the digest",
              "audit/write/journal.py", "self.prev = _sha256(line).hexdigest()", "pass"),
+    Breakage("console_demo", "button-does-nothing", f"{SERVES}|still signs",
+             "cli/demo/supervisor.py", "process.send(signal.SIGSTOP)", "pass"),
+    Breakage("console_governance", "halts-not-shown", "does not show the halt",
+             "console/governance/part.py", "in view.orders.orders", "in ()"),
+    Breakage("console_proof", "envelopes-missing", "did not check|proof: exit",
+             "console/proofs/part.py", "envelopes = proof.envelopes", "envelopes = NO_PROVENANCE"),
+    Breakage("console_health", "closed-shown-as-serving", r"as \('serving', 'serving'\)",
+             "console/health/sightings.py", 'return "closed"', 'return "serving"'),
+    Breakage("console_lineage", "ancestors-missing", "the family is",
+             "console/lineage/family.py", "name = members[name].parent_id", "name = None"),
 )
 # fmt: on

@@ -22,6 +22,7 @@ from sidecar.cli.conformance.checks import (
     tracing,
     trust,
 )
+from sidecar.cli.conformance.checks.console import surfaces
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.view import View
 
@@ -41,6 +42,7 @@ ON_DEPLOYMENT: tuple[Check[Deployment], ...] = (
     *trust.CHECKS,
     *governance.CHECKS,
     *profiles.CHECKS,
+    *surfaces.CHECKS,
 )
 
 EVERY: tuple[Check[Any], ...] = (*ON_DEPLOYMENT, *ON_VIEW)

@@ -18,6 +18,7 @@ from sidecar.cli.conformance.checks import (
     tracing,
     trust,
 )
+from sidecar.cli.conformance.checks.console import surfaces
 
 MODULES = (
     continuity, coordination, distributed, evidence, journal, profiles, runtime, telemetry, tracing,
@@ -44,4 +45,4 @@ def test_the_governance_check_breaks_where_the_authority_publishes_no_log(
 
 
 def test_every_check_is_run():
-    assert {*CHECKS, *governance.CHECKS} == set(all_checks.ON_DEPLOYMENT)
+    assert {*CHECKS, *governance.CHECKS, *surfaces.CHECKS} == set(all_checks.ON_DEPLOYMENT)
