@@ -16,7 +16,7 @@ from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
 from sidecar.processes.parts import credential_renewal
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import signals, state_folder
+from sidecar.processes.system import signals, state_folder, struct_types
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.trust_file import load_trust
 from sidecar.telemetry import logs
@@ -92,6 +92,7 @@ def finish_start(log: Log, *, worker: bool = False) -> Shutdown:
         log: Gets signals and replaced credentials from now on.
         worker: Whether another process started this one and will ask it to end.
     """
+    struct_types.prepare()
     # All objects so far are permanent. Without freezing them, each full garbage collection would
     # scan them and stop the event loop for about 30 ms.
     gc.collect()

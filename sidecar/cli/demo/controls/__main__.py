@@ -14,6 +14,7 @@ from sidecar.cli.demo.controls.actions import Actions
 from sidecar.cli.demo.controls.channel import Channel
 from sidecar.cli.demo.controls.observer import Observer
 from sidecar.cli.local_fleet.processes import HOST
+from sidecar.processes.system import struct_types
 from sidecar.telemetry import http_server
 
 SILENCE_S = 10
@@ -39,4 +40,5 @@ if __name__ == "__main__":
     if not stat.S_ISSOCK(os.fstat(0).st_mode):
         sys.exit("error: only the demo starts its controls; run: epochgate demo --stay")
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the command ends this process at Ctrl-C
+    struct_types.prepare()
     asyncio.run(serve(socket.socket(fileno=0)))
