@@ -27,7 +27,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 # Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
-  tests/services/test_large_domain.py \
+  tests/services \
   tests/simulation/test_simulation.py tests/simulation/test_command.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.

@@ -17,6 +17,7 @@ import click
 from benchmarks import figures, machine, main_thread, usage
 from benchmarks.figures import Round
 from sidecar import console as package
+from sidecar.console.health import monitor
 from sidecar.core.log.record import DecisionRecord
 from tests.console import records as generator
 from tests.console.browser import chromium, visit, watched_page
@@ -121,8 +122,11 @@ def _time_to_draw(browser, url: str, text: str = "") -> float:
 
 def _first_views(browser, fleet: ConsoleFleet, sample: DecisionRecord) -> Round:
     total = fleet.api("summary")["total"]
+    # While nobody looks, the console stops reading the reports. Its first visitor waits longest.
+    time.sleep(monitor.LINGER_MS / 1000 + 3)
     views = {
-        "health": ("health", f"{total:,}"),
+        "health, first visitor": ("health", f"{total:,}"),
+        "health, further visitor": ("health", f"{total:,}"),
         "governance": ("governance", "no-admin"),
         "lineage": ("lineage", "decisions"),
         "a family": (f"lineage?decision={sample.decision_id}", sample.trace_id[:8]),

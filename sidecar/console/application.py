@@ -54,7 +54,8 @@ class Console:
             self.app.add_routes(part.routes)
             for topic in part.topics:
                 context.events.add(topic)
-        self.app.add_routes([*self._streams.routes(), *pages.routes(), *self._probes()])
+        on_page = [part.on_page for part in self._parts if part.on_page is not None]
+        self.app.add_routes([*self._streams.routes(), *pages.routes(on_page), *self._probes()])
 
     async def run(self, server: web.Server) -> None:
         """Watch the sources and calculate the topics. If this is cancelled, all streams end."""

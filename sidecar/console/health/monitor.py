@@ -78,10 +78,14 @@ class Monitor:
         self.history = History()
         self.failures: dict[str, str] = {}
 
-    async def observe(self) -> Observation | None:
-        """Return the newest observation, or None if no peer has ever answered."""
+    def wake(self) -> None:
+        """Read the reports from now on, because somebody is going to look."""
         self._wanted_at = self._now().boot
         self._is_wanted.set()
+
+    async def observe(self) -> Observation | None:
+        """Return the newest observation, or None if no peer has ever answered."""
+        self.wake()
         await self._is_current.wait()
         return self._observation
 

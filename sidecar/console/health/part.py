@@ -30,6 +30,7 @@ def build(context: Context) -> Part:
             Topic("health", health.fleet, PERIOD_S),
         ],
         run=health.monitor.run,
+        on_page=health.monitor.wake,
     )
 
 

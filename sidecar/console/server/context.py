@@ -32,11 +32,13 @@ class Part:
         routes: Its routes, such as `web.get("/api/proof", handler)`.
         topics: Its topics. The server adds the route /api/NAME for each.
         run: Runs in the background until it is cancelled. If it raises, the process ends.
+        on_page: Called when a page is requested, to begin slow work while the browser loads it.
     """
 
     routes: Sequence[web.RouteDef] = ()
     topics: Sequence[Topic] = ()
     run: Callable[[], Coroutine[None, None, None]] | None = None
+    on_page: Callable[[], None] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import html
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from urllib.parse import parse_qs
 
@@ -41,8 +42,8 @@ _FORM = """\
 </form>"""
 
 
-def routes() -> list[web.RouteDef]:
-    """Return the routes of the pages and of the files below /static."""
+def routes(on_page: Sequence[Callable[[], None]] = ()) -> list[web.RouteDef]:
+    """Return the routes of the pages and of /static. Each request for a page calls `on_page`."""
     # A request only selects from this table, so none of its text reaches the file system.
     files = {
         path.relative_to(STATIC).as_posix(): path
@@ -57,6 +58,8 @@ def routes() -> list[web.RouteDef]:
         return _file(request, path, _TYPES[path.suffix])
 
     async def page(request: web.Request) -> web.Response:
+        for prepare in on_page:
+            prepare()
         return _file(request, STATIC / "index.html", "text/html")
 
     async def first_page(_: web.Request) -> web.Response:
