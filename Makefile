@@ -27,7 +27,9 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 # Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
-  tests/services \
+  tests/services tests/benchmarks/test_smoke.py tests/drills/test_drills.py \
+  tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
+  tests/proxy/test_services.py $(foreach one,audit_space fleet_view rotation,tests/integration/test_$(one).py) \
   tests/simulation/test_simulation.py tests/simulation/test_command.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.

@@ -29,8 +29,8 @@ def test_an_item_a_section_or_a_check_is_chosen() -> None:
 
 
 def test_an_unknown_item_is_refused() -> None:
-    with pytest.raises(CliError, match=r"11\.1"):
-        names("11.1")
+    with pytest.raises(CliError, match=r"12\.1"):
+        names("12.1")
 
 
 def test_items_are_listed_with_their_checks() -> None:
