@@ -313,7 +313,9 @@ class Attacker:
                 before.body, version=version + 1, prev_sha256=before.sha256,
                 issued_at=wall_of(self._world),
             )  # fmt: skip
-            raw = sign(trust.PAYLOAD_TYPE, canonical.dump(body), held[0], *gone[:3])
+            # With a key that still counts under this version, the document would be valid.
+            former = [key for key in gone if key.key_id not in before.keys[Role.ROOT]]
+            raw = sign(trust.PAYLOAD_TYPE, canonical.dump(body), held[0], *former[:3])
             self._library.forge(redis_keys.trust_key(before.domain, version + 1), raw)
 
     def _order(self, clears: str | None, key: FileSigner) -> None:

@@ -28,7 +28,7 @@ from tests.simulation.scenario import CALM, FRESHNESS, THIEVES
 CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
 # blobs that no peer kept (423). The others are there to cover much.
-PINNED = (4, 18, 423, 2026121890, *range(1000, 1016))
+PINNED = (4, 18, 423, 2026121890, 2894782317, *range(1000, 1016))
 FRESH = 6
 
 
