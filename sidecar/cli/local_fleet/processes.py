@@ -93,7 +93,7 @@ class Process:
     def facts(self) -> Iterator[dict[str, object]]:
         """Yield the printed lines that are JSON objects."""
         for line in self.lines():
-            if line.startswith("{"):
+            if line.startswith("{") and line.endswith("}"):  # the last one may be incomplete
                 yield json.loads(line)
 
     def wait_for(self, what: str, is_ready: Callable[[], bool]) -> None:
