@@ -86,14 +86,18 @@ class Process:
 
     def lines(self) -> list[str]:
         """Return the lines that the process printed since its last start."""
+        return self._output().splitlines()
+
+    def _output(self) -> str:
         with self.log.open("rb") as file:
             file.seek(self._log_start)
-            return file.read().decode(errors="replace").splitlines()
+            return file.read().decode(errors="replace")
 
     def facts(self) -> Iterator[dict[str, object]]:
         """Yield the printed lines that are JSON objects."""
-        for line in self.lines():
-            if line.startswith("{") and line.endswith("}"):  # the last one may be incomplete
+        *complete, _being_written = self._output().split("\n")
+        for line in complete:
+            if line.startswith("{"):
                 yield json.loads(line)
 
     def wait_for(self, what: str, is_ready: Callable[[], bool]) -> None:

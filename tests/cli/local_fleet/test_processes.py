@@ -80,3 +80,9 @@ def test_ports_are_free_and_different() -> None:
     ports = processes.free_ports(5)
     assert len(set(ports)) == 5
     assert not any(processes.listens(port) for port in ports)
+
+
+def test_a_line_that_is_still_being_written_is_no_fact(tmp_path):
+    log = tmp_path / "log"
+    log.write_text('{"event": "started"}\n{"event": "peer", "detail": {}')
+    assert list(Process("child", [], log).facts()) == [{"event": "started"}]
