@@ -16,7 +16,7 @@ import click
 
 from benchmarks import figures, machine, main_thread, usage
 from benchmarks.figures import Round
-from sidecar import console as package
+from sidecar.console import STATIC
 from sidecar.console.health import monitor
 from sidecar.core.log.record import DecisionRecord
 from tests.console import records as generator
@@ -25,7 +25,6 @@ from tests.console.fleet import ConsoleFleet, console_fleet
 from tests.console.records import Written
 from tests.console.reports import Reports
 
-STATIC = Path(package.__file__).parent / "static"
 REPORT_PERIOD_S = 1.0
 INDEX_LIMIT_S = 1800
 MIB = 1024**2

@@ -1,1 +1,5 @@
 """The web console: five read-only pages, and the JSON routes from which they are drawn."""
+
+from pathlib import Path
+
+STATIC = Path(__file__).resolve().parent / "static"

@@ -5,21 +5,20 @@ import os
 import socket
 import ssl
 import sys
-from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock, credentials
+from sidecar import __version__, clock
 from sidecar.config import check, read
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.roles.console import SOCKET_VARIABLE, ConsoleConfig, is_loopback
+from sidecar.config.problem import ConfigError
+from sidecar.config.roles.console import SOCKET_VARIABLE, is_loopback
 from sidecar.config.traffic import Address
 from sidecar.console.application import Console
 from sidecar.console.server import context
-from sidecar.processes.parts.credential_renewal import renewing_context
+from sidecar.processes.parts.credential_renewal import RenewedToken, renewing_context
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError
@@ -43,7 +42,7 @@ async def run_console(path: Path) -> None:
     trust = load_trust(config.trust_file)
     if problems := check.against_trust(config, trust, None):
         raise ConfigError(problems)
-    token = await _renewing_token(config)
+    token = config.token_file and RenewedToken(config.token_file, "spec.auth.tokenFile")
     tls = None if config.tls is None else await renewing_context(config.tls)
     if config.state_dir is not None:
         state_folder.prepare(config.state_dir)
@@ -51,7 +50,9 @@ async def run_console(path: Path) -> None:
     log.info(logs.STARTED, version=__version__, role="console", domain=trust.domain)
     for problem in loaded.warnings:
         log.warning(logs.SETTING_IGNORED, problem=str(problem))
-    console = Console(context.create(config, trust, clock.now, log), token)
+    console = Console(
+        context.create(config, trust, clock.now, log), lambda: token.text if token else None
+    )
     shutdown = finish_start(log)
     runner = await _listen(console.app, config.public, tls, log)
     try:
@@ -81,16 +82,3 @@ async def _listen(
         if port == address.port and is_loopback(host) == is_loopback(address.host):
             return await http_server.serve(app, [inherited], tls)
     raise StartError(f"{SOCKET_VARIABLE}: is no socket on {address}; remove this variable")
-
-
-async def _renewing_token(config: ConsoleConfig) -> Callable[[], str | None]:
-    """Return a function that returns the newest usable content of `auth.tokenFile`."""
-    if config.token_file is None:
-        return lambda: None
-    credential = credentials.shared(config.token_file)
-    try:
-        newest = {credential: await credential.current()}  # the key keeps the credential alive
-    except credentials.CredentialError as error:
-        raise ConfigError([Problem("spec.auth.tokenFile", str(error), "")]) from None
-    credential.subscribe(lambda text: newest.update({credential: text}))
-    return lambda: newest[credential]

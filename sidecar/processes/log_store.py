@@ -8,13 +8,13 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock, credentials
+from sidecar import __version__, clock
 from sidecar.audit.store.receiver import PATH, Receiver
 from sidecar.audit.store.store import Report, Store
 from sidecar.audit.write import journal_folder
 from sidecar.config import read
-from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.roles.log_store import LogStoreConfig
+from sidecar.processes.parts.credential_renewal import RenewedToken
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
 from sidecar.processes.start import finish_start
@@ -39,7 +39,7 @@ async def run_log_store(path: Path) -> None:
     """
     loaded = read.read_log_store(path, os.environ)
     config = loaded.config
-    token = _Token(config)
+    token = RenewedToken(config.token_file, "spec.tokenFile")
     state_folder.prepare(config.state_dir)
     log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
     log.info(logs.STARTED, version=__version__, role="log-store")
@@ -57,21 +57,6 @@ async def run_log_store(path: Path) -> None:
             await shutdown.requested.wait()
             deleting.cancel()
     log.info(logs.STOPPED)
-
-
-class _Token:
-    """The token that senders need. It follows the changes of its file."""
-
-    def __init__(self, config: LogStoreConfig) -> None:
-        try:
-            self.text = config.token_file.load()
-        except ValueError as error:
-            raise ConfigError([Problem("spec.tokenFile", str(error), "")]) from None
-        self._credential = credentials.shared(config.token_file)
-        self._credential.subscribe(self._use)
-
-    def _use(self, text: str) -> None:
-        self.text = text
 
 
 def _open_store(config: LogStoreConfig, report: Report, opened: AsyncExitStack) -> Store:

@@ -37,7 +37,7 @@ SLACK_BYTES = 64 * 1024  # by how much the last write may exceed the size of a s
 
 _UNSUPPORTED = frozenset({errno.EOPNOTSUPP, errno.ENOSYS, errno.EPERM})
 
-_NAME = re.compile(r"[0-9]{8}\.jsonl")
+NAME_PATTERN = re.compile(r"[0-9]{8}\.jsonl")
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ def find_pruned(folder: Path, first: int) -> list[Path]:
 
 
 def _all_segments(folder: Path) -> list[Path]:
-    return sorted(path for path in folder.iterdir() if _NAME.fullmatch(path.name))
+    return sorted(path for path in folder.iterdir() if NAME_PATTERN.fullmatch(path.name))
 
 
 def create(folder: Path, number: int) -> int:

@@ -63,16 +63,14 @@ def check(record: DecisionRecord, provenance: Provenance, pinned: Trust) -> Find
         )
     else:
         payload = _verify_envelope(provenance.epoch, _Kind.EPOCH, chain, recorded_at)
-        _check_domain("the epoch", epoch.parse(payload).predicate.domain, pinned)
-        _check_epoch(record, record.epoch, payload, provenance, findings)
+        _check_epoch(record, record.epoch, payload, provenance, findings, pinned=pinned)
     if record.beat is None or provenance.beat is None:
         findings.unchecked.append(
             "the beat: the record refers to none, or its log does not keep beats"
         )
     else:
         payload = _verify_envelope(provenance.beat, _Kind.BEAT, chain, recorded_at)
-        _check_domain("the beat", beat.parse(payload).body.domain, pinned)
-        _check_beat(record, record.beat, payload, findings)
+        _check_beat(record, record.beat, payload, findings, pinned=pinned)
     return findings
 
 
@@ -125,8 +123,11 @@ def _check_epoch(
     payload: VerifiedPayload,
     provenance: Provenance,
     findings: Findings,
+    *,
+    pinned: Trust,
 ) -> None:
     opened = epoch.parse(payload)
+    _check_domain("the epoch", opened.predicate.domain, pinned)
     _check_same("the epoch", (named.seq, named.sha), (opened.seq, opened.sha256))
     signers = len(payload.signers)
     findings.checked.append(
@@ -161,10 +162,16 @@ def _find_entry(index_sha256: str, service: str, texts: Sequence[str]) -> Entry:
 
 
 def _check_beat(
-    record: DecisionRecord, named: BeatRef, payload: VerifiedPayload, findings: Findings
+    record: DecisionRecord,
+    named: BeatRef,
+    payload: VerifiedPayload,
+    findings: Findings,
+    *,
+    pinned: Trust,
 ) -> None:
     opened = beat.parse(payload)
     body = opened.body
+    _check_domain("the beat", body.domain, pinned)
     _check_same(
         "the beat", (named.issuer, named.seq, named.sha), (body.issuer, opened.seq, opened.sha256)
     )

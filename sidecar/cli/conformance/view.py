@@ -13,6 +13,7 @@ from typing import Any
 import aiohttp
 
 from sidecar.cli.conformance.check import expect, settle
+from sidecar.core.request import parent_decision
 
 CHAT = "/v1/chat/completions"
 PATIENCE_S = 30.0
@@ -37,6 +38,11 @@ class Answer:
     def decision_id(self) -> str:
         """The ID of the decision, or an empty string."""
         return self.headers.get("x-epochgate-decision-id", "")
+
+    @property
+    def as_parent(self) -> dict[str, str]:
+        """The header with which a further request names this decision as its parent."""
+        return {parent_decision.HEADER.decode(): self.headers.get("x-epochgate-token", "")}
 
     @property
     def document(self) -> Mapping[str, Any]:

@@ -40,7 +40,6 @@ class Stream:
     """A streamed completion, updated while it runs.
 
     Attributes:
-        words: Number of tokens received.
         done: Whether `[DONE]` was received, which ends a complete stream.
         error: Message of an error event or an error response.
         ended: Time of the end.
@@ -49,13 +48,17 @@ class Stream:
         headers: Headers of the response, with names in lower case.
     """
 
-    words: int = 0
     done: bool = False
     error: str = ""
     ended: Now | None = None
     first: asyncio.Event = field(default_factory=asyncio.Event)
     tokens: list[str] = field(default_factory=list)
     headers: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def words(self) -> int:
+        """Number of tokens received."""
+        return len(self.tokens)
 
 
 class Client:
@@ -145,7 +148,6 @@ def _read_event(line: bytes, into: Stream) -> None:
     elif b'"error"' in data:
         into.error = _message(data.decode())
     elif b'"content"' in data and line.endswith(b"\n"):  # a cut can leave a part of a line
-        into.words += 1
         into.tokens.append(json.loads(data)["choices"][0]["delta"]["content"])
         into.first.set()
 

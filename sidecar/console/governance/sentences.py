@@ -8,6 +8,7 @@ from sidecar.console.governance.governance_logs import GovernanceLog
 from sidecar.core.expiry import Expiry
 from sidecar.core.log.record import StateChangeRecord
 from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
+from sidecar.fleet_view.names import list_names
 
 NAMES_MAX = 12  # services in a heading
 
@@ -64,8 +65,7 @@ def section_title(section: Section) -> str:
     names = section.services
     if not names:
         return "The default, and what all services share"
-    more = f" and {len(names) - NAMES_MAX} more" if len(names) > NAMES_MAX else ""
-    return f"Service{'s' if names[1:] else ''} {', '.join(names[:NAMES_MAX])}{more}"
+    return f"Service{'s' if names[1:] else ''} {list_names(names, NAMES_MAX)}"
 
 
 def log_problem(log: GovernanceLog) -> str:

@@ -41,11 +41,6 @@ class Location:
     line: bytes
     record: DecisionRecord
 
-    @property
-    def seq(self) -> int:
-        """The index of the record in its log."""
-        return self.record.seq
-
 
 def find_indexed(connection: sqlite3.Connection, decision_id: str) -> list[Location]:
     """Return the decision from each folder in which the index has it; the longest log is first."""

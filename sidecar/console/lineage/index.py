@@ -1,7 +1,4 @@
-"""The console's side of the index: it keeps the indexer running, and reads what that has written.
-
-Parts of the console share one index: `context.shared(open_index)`.
-"""
+"""The console's side of the index: it keeps the indexer running, and reads the index."""
 
 import asyncio
 import contextlib
@@ -168,7 +165,7 @@ class Index:
 
 
 def open_index(context: Context) -> Index:
-    """Return the index of a console. The part `lineage` runs it."""
+    """Return the index of a console. The caller runs it."""
     config = context.config
 
     def complain(text: str) -> None:

@@ -1,7 +1,6 @@
 """Finds the audit logs below the configured folders, and the state of their segment files."""
 
 import os
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,7 +11,6 @@ from sidecar.audit.store.listing import DEPTH
 from sidecar.audit.store.store import LOGS
 from sidecar.core.reason import ProtocolError
 
-_SEGMENT = re.compile(r"[0-9]{8}\.jsonl")
 _SCRATCH = "scratch"  # where a log store keeps the copies that it is creating or deleting
 
 
@@ -60,7 +58,7 @@ def _find_below(folder: Path, depth: int) -> Iterator[LogFolder]:
         if not is_deleted and folder.name != "lost+found":
             yield LogFolder(folder, problem=f"The folder cannot be read: {error.strerror}.")
         return
-    if checkpoints.VKEY in files or any(map(_SEGMENT.fullmatch, files)):
+    if checkpoints.VKEY in files or any(map(segments.NAME_PATTERN.fullmatch, files)):
         yield _describe(folder, files)
     if LOGS in below:
         below.discard(_SCRATCH)
@@ -78,7 +76,7 @@ def _describe(folder: Path, files: dict[str, os.DirEntry[str]]) -> LogFolder:
     except OSError as error:
         log.problem = f"The log cannot be read: {error.strerror}."
     # Newest first: if a segment has records, the sizes of the older ones are then final.
-    for name in sorted(filter(_SEGMENT.fullmatch, files), reverse=True):
+    for name in sorted(filter(segments.NAME_PATTERN.fullmatch, files), reverse=True):
         if (number := segments.number_of(Path(name))) < first:
             break
         try:

@@ -9,7 +9,7 @@ from aiohttp import web
 
 from sidecar.console.lineage import conditions, copies, family, search
 from sidecar.console.lineage.family import Family, Member
-from sidecar.console.lineage.index import open_index
+from sidecar.console.lineage.index import Index, open_index
 from sidecar.console.server.answers import (
     ApiError,
     integer_parameter,
@@ -29,7 +29,8 @@ _NOT_FOUND = "No log that this console reads contains the decision {}."
 
 def build(context: Context) -> Part:
     """Return the routes, the topic and the background task."""
-    routes = _Routes(context)
+    index = open_index(context)
+    routes = _Routes(context, index)
     return Part(
         routes=[
             web.get("/api/lineage/search", routes.search),
@@ -37,17 +38,13 @@ def build(context: Context) -> Part:
             web.get("/api/lineage/record", routes.record),
         ],
         topics=[Topic("lineage", routes.status, 0.25)],
-        run=context.shared(open_index).run,
+        run=index.run,
     )
 
 
 class _Routes:
-    def __init__(self, context: Context) -> None:
-        self._index, self._hidden, self._now = (
-            context.shared(open_index),
-            context.hidden,
-            context.now,
-        )
+    def __init__(self, context: Context, index: Index) -> None:
+        self._index, self._hidden, self._now = index, context.hidden, context.now
 
     async def status(self) -> Mapping[str, object]:
         fields: Json = msgspec.to_builtins(self._index.status)

@@ -11,9 +11,9 @@ import posixpath
 import re
 from pathlib import Path
 
+from sidecar.console import STATIC
 from sidecar.console.proofs.texts import TEXTS
 
-STATIC = Path(__file__).resolve().parent.parent / "static"
 ENTRY = "pages/proof/offline.js"
 
 _IMPORT = re.compile(r'^import (?:\* as (\w+)|(\{[^}]*\})) from "(\.[^"]+)";$', re.MULTILINE)

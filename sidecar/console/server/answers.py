@@ -10,7 +10,9 @@ from collections.abc import Collection, Mapping
 
 from aiohttp import web
 
-SAFE_INTEGER_MAX = 2**53 - 1  # JavaScript rounds larger numbers
+from sidecar.core import canonical
+
+SAFE_INTEGER_MAX = canonical.INTEGER_LIMIT - 1  # JavaScript rounds larger numbers
 TEXT_MAX = 1024  # characters of a parameter
 
 _MAY_BE_UNSAFE = re.compile(r"[:,\[]-?\d{16}")

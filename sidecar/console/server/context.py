@@ -6,7 +6,6 @@ A part is a package with a module `part.py`, whose function `build(context)` ret
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
 from traceback import format_exception
-from typing import Any, TypeVar, cast
 
 from aiohttp import web
 
@@ -20,8 +19,6 @@ from sidecar.console.server.work import Work
 from sidecar.core.objects.trust import Trust
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +61,6 @@ class Context:
     events: Events
     hidden: Hidden
     work: Work = field(default_factory=Work)
-    _shared: dict[Callable[..., Any], Any] = field(default_factory=dict, init=False)
-
-    def shared(self, make: "Callable[[Context], T]") -> T:
-        """Return `make(context)`, which is called only once, for objects that several parts use."""
-        if make not in self._shared:
-            self._shared[make] = make(self)
-        return cast("T", self._shared[make])
 
 
 def create(config: ConsoleConfig, trust: Trust, now: Clock, log: Log) -> Context:

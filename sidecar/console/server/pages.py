@@ -9,10 +9,10 @@ from urllib.parse import parse_qs
 
 from aiohttp import web
 
+from sidecar.console import STATIC
 from sidecar.console.server.answers import ApiError
 from sidecar.console.server.headers import security_headers
 
-STATIC = Path(__file__).parent.parent / "static"
 PAGES = ("/governance", "/health", "/lineage", "/proof", "/demo")
 FORM_S = 10.0  # for a client to send the form
 

@@ -8,7 +8,8 @@ import asyncio
 import ssl
 
 from sidecar import credentials
-from sidecar.config.credential_files import ServerTlsFiles
+from sidecar.config.credential_files import SecretFile, ServerTlsFiles
+from sidecar.config.problem import ConfigError, Problem
 from sidecar.credentials import Change
 from sidecar.processes.start_error import StartError
 from sidecar.telemetry import logs
@@ -39,6 +40,29 @@ def watch(log: Log) -> None:
 
     credentials.set_listener(log_change)
     loop.call_later(PERIOD_S, read_again)
+
+
+class RenewedToken:
+    """The token that clients of a server need. It follows the changes of its file.
+
+    Args:
+        file: The file.
+        key: The configuration key that names the file, for the error.
+
+    Raises:
+        ConfigError: the file is unusable.
+    """
+
+    def __init__(self, file: SecretFile, key: str) -> None:
+        try:
+            self.text = file.load()
+        except ValueError as error:
+            raise ConfigError([Problem(key, str(error), "")]) from None
+        self._credential = credentials.shared(file)
+        self._credential.subscribe(self._use)
+
+    def _use(self, text: str) -> None:
+        self.text = text
 
 
 async def renewing_context(files: ServerTlsFiles) -> ssl.SSLContext:

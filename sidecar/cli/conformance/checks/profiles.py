@@ -13,7 +13,6 @@ from sidecar.cli.conformance.symptoms import permitted, until_answered, until_co
 from sidecar.cli.conformance.view import View
 from sidecar.cli.manifests import loader
 from sidecar.core.peers import redis_keys
-from sidecar.core.request import parent_decision
 from sidecar.core.rules.profile import parse
 
 SECTION_10 = tuple(f"10.{number}" for number in range(1, 9))
@@ -142,7 +141,7 @@ async def demanded_parent(deployment: Deployment) -> str:
     rogue, view = deployment.rogue, deployment.view
     async with in_force(deployment, policy=put_policy(rogue, parent=demands.OPTIONAL_PARENT)):
         first = await settle(lambda: permitted(deployment.there.view), view.limit_s)
-    child = {parent_decision.HEADER.decode(): first.headers.get("x-epochgate-token", "")}
+    child = first.as_parent
 
     async def look() -> None:
         answer = await view.ask()

@@ -16,13 +16,11 @@ from sidecar.cli.conformance.check import covers, expect, settle
 from sidecar.cli.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.symptoms import permitted, until_answered
-from sidecar.cli.conformance.view import Answer
 from sidecar.cli.demo.control_process import attached_controls
 from sidecar.cli.local_fleet.configuration import Spec, merge
 from sidecar.cli.local_fleet.processes import HOST
 from sidecar.core import canonical
 from sidecar.core.objects import halt
-from sidecar.core.request import parent_decision
 
 ORDER = ("--config", "authority.yaml", "--reason", "conformance")
 SILENT_ROUNDS = 10  # as long as two beats
@@ -129,8 +127,8 @@ async def console_lineage(deployment: Deployment) -> str:
     async with in_force(deployment, policy=put_policy(deployment.rogue, parent=OPTIONAL_PARENT)):
         await deployment.wait_until_open()
         root = await permitted(here)
-        child = await permitted(there, _as_parent(root))
-        denied = await here.ask("GET", "/v1/not-permitted", _as_parent(child))
+        child = await permitted(there, root.as_parent)
+        denied = await here.ask("GET", "/v1/not-permitted", child.as_parent)
     ids = [answer.decision_id for answer in (root, child, denied)]
     wanted = [(ids[0], None, "permit"), (ids[1], ids[0], "permit"), (ids[2], ids[1], "deny")]
 
@@ -144,10 +142,6 @@ async def console_lineage(deployment: Deployment) -> str:
 
     await settle(look, deployment.limit_s)
     return "a family of three decisions in two audit logs; the search by parent finds the child"
-
-
-def _as_parent(answer: Answer) -> dict[str, str]:
-    return {parent_decision.HEADER.decode(): answer.headers.get("x-epochgate-token", "")}
 
 
 async def _start_console(deployment: Deployment, changes: Spec) -> None:
