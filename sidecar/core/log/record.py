@@ -36,6 +36,8 @@ MAX_BYTES = 60_000  # bytes; below the 65,535 of a C2SP entry bundle
 PATH_MAX_BYTES = 512  # longer paths are truncated in the record; the request is not changed
 FIRST_PREV = "0" * 64
 AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
+MODEL_ANNOTATION = "requested-model"  # the model that the request asked for, if the gate knows it
+TEST_ANNOTATION = "test-request"  # the client says that the request is a test, and of which tool
 
 BootId = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{16}\Z")]  # 8 random bytes per process
 OutcomeKind = Literal["permit", "abort", "error", "late"]
@@ -101,6 +103,11 @@ class DecisionRecord(Strict, frozen=True, kw_only=True):
     type: Literal["decision"]
     upstream: str | None
     v: Literal[1]
+
+    @property
+    def is_observed(self) -> bool:
+        """Whether the request was let through only because of observe mode."""
+        return self.decision == "permit" and self.reason is not None
 
 
 class OutcomeRecord(Strict, frozen=True):
