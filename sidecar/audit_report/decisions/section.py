@@ -1,0 +1,124 @@
+"""The content of section 3.
+
+A request belongs to the period if its decision does. Its outcome counts with the decision, even if
+the request ended after the period.
+"""
+
+import msgspec
+
+from sidecar.audit_report.record_ref import RecordRef
+
+
+class ReasonCount(msgspec.Struct, frozen=True, kw_only=True):
+    """How many requests have one reason code, and the first of their records."""
+
+    code: str
+    name: str
+    meaning: str
+    count: int
+    first: RecordRef
+
+
+class Counts(msgspec.Struct, frozen=True, kw_only=True):
+    """The numbers of requests. `requests` is `permitted` plus `denied`.
+
+    Each permitted request is in one of `completed`, `cut`, `failed`, `late` and `without_outcome`.
+
+    Attributes:
+        permitted: Includes `observed`.
+        observed: Requests that were let through only because of observe mode.
+        denied: Includes `only_counted`.
+        only_counted: Denials without a record of their own, while a log had no space.
+        cut: The gate or the client ended the request.
+        failed: The service or the sidecar failed.
+        late: The request reached the service after the lease had expired.
+        without_outcome: The request is still running, or its process ended first.
+        sent: Requests that were sent to the service, as their outcomes say. The service may also
+            have received those `without_outcome`.
+        delegated: Those of `sent` for which another proxy got the permit.
+        test_requests: Requests whose client said that they are tests. All counts include them.
+        without_subject: Recorded requests that name no subject.
+        not_verified: Requests whose record no verified checkpoint covers. All counts include them.
+    """
+
+    requests: int = 0
+    permitted: int = 0
+    observed: int = 0
+    denied: int = 0
+    only_counted: int = 0
+    completed: int = 0
+    cut: int = 0
+    failed: int = 0
+    late: int = 0
+    without_outcome: int = 0
+    sent: int = 0
+    delegated: int = 0
+    test_requests: int = 0
+    without_subject: int = 0
+    not_verified: int = 0
+    denied_by_reason: tuple[ReasonCount, ...] = ()
+    observed_by_reason: tuple[ReasonCount, ...] = ()
+
+
+class EpochCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """The requests of one epoch. `epoch` is None for denials while a sidecar had no epoch."""
+
+    epoch: int | None
+    sha256: str | None
+    first_ms: int
+    last_ms: int
+    counts: Counts
+
+
+class ModelCounts(msgspec.Struct, frozen=True, kw_only=True):
+    """The requests for one model, under one epoch and policy, while the same model files ran.
+
+    Attributes:
+        requested_model: What the client asked for; None if the record does not say.
+        running_models: Name and digest of the model files that the sidecar had measured last; empty
+            if it measures none.
+        is_rest: This row adds up all further models, because clients named too many.
+    """
+
+    requested_model: str | None
+    epoch: int | None
+    policy_sha256: str | None
+    running_models: dict[str, str]
+    permitted: int
+    observed: int
+    denied: int
+    sent: int
+    first: RecordRef
+    is_rest: bool = False
+
+
+class Bucket(msgspec.Struct, frozen=True, kw_only=True):
+    """The requests of one span of time. `permitted` includes `observed`."""
+
+    start_ms: int
+    permitted: int
+    observed: int
+    denied: int
+
+
+class Timeline(msgspec.Struct, frozen=True, kw_only=True):
+    """At most 100 adjacent spans of `bucket_ms` each, from the first request to the last."""
+
+    bucket_ms: int
+    buckets: tuple[Bucket, ...]
+
+
+class Section(msgspec.Struct, frozen=True, kw_only=True):
+    """Section 3.
+
+    Attributes:
+        first_late: The first outcome `late`, if there is one.
+        not_recorded: What no count contains, one sentence each.
+    """
+
+    total: Counts
+    epochs: tuple[EpochCounts, ...]
+    models: tuple[ModelCounts, ...]
+    timeline: Timeline
+    first_late: RecordRef | None = None
+    not_recorded: tuple[str, ...]
