@@ -56,7 +56,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: epochgate-chat}
       containers:
         - name: epochgate
-          image: epochgate:0.2.0
+          image: epochgate:0.3.0
           args: [sidecar, --config, /etc/epochgate/config/sidecar.yaml]
           ports:
             - {name: grpc-authz, containerPort: 17002}

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from sidecar import __version__
 from sidecar.core import canonical
 from sidecar.core.canonical import Json
-from sidecar.core.objects import epoch
+from sidecar.core.objects import epoch, trust
 from sidecar.core.objects.beat import BeatBody
 
 FIRST_VERSION = "0.1.0"
@@ -48,7 +48,8 @@ class Feature:
 SERVICE_ENTRIES = Feature(
     "entries for single services", "0.2.0", epoch.STATEMENT_TYPE, ("predicate", "services")
 )
-FEATURES = (SERVICE_ENTRIES,)
+KEY_HOLDERS = Feature("names of key holders", "0.3.0", trust.TYPE, ("keys", "*", "holder"))
+FEATURES = (SERVICE_ENTRIES, KEY_HOLDERS)
 
 
 def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -> list[Feature]:

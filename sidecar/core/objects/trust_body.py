@@ -12,12 +12,23 @@ from enum import Enum
 from typing import Annotated
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Name, Sha256, Strict, Text
 
 Threshold = Annotated[int, msgspec.Meta(ge=1, le=envelope.SIGNATURES_MAX)]
 Public = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
+
+HOLDER_MAX_CHARS = 64
+# Letters of every script and their joiners are allowed. The characters that `sidecar.escape` does
+# not print are not, because they could hide a part of a name or reverse it on the screen.
+HOLDER_PATTERN = (
+    r"\A[^\x00-\x1f\x7f-\x9f\xad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff"
+    r"\ufff9-\ufffb\ud800-\udfff\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e007f]"
+    rf"{{1,{HOLDER_MAX_CHARS}}}\Z"
+)
+Holder = Annotated[str, msgspec.Meta(pattern=HOLDER_PATTERN)]
 
 
 class Role(Enum):
@@ -35,13 +46,16 @@ class Role(Enum):
 class Key(Strict, frozen=True):
     """A public key.
 
-    `not_after` is in milliseconds since 1970, or null if the key does not expire.
+    `not_after` is in milliseconds since 1970, or null if the key does not expire. `holder` is the
+    person or system that holds the key. It is written only if the key has a name, because releases
+    before 0.3.0 refuse it (`core/readable.py`).
     """
 
     keytype: str
     scheme: str
     public: Public
     not_after: Count | None
+    holder: Holder | UnsetType = UNSET
 
 
 class RoleKeys(Strict, frozen=True):

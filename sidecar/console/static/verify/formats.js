@@ -44,12 +44,15 @@ const COUNT = range(0), SEQ = range(1), BOOL = either(true, false), SIZE = range
 const MARK = { seq: COUNT, sha256: SHA }, TRUST_REF = { version: SEQ, sha256: SHA };
 const LOG_HEAD = { origin: TEXT, size: COUNT, root: SHA };
 const ROLE = { keyids: [SHA], threshold: range(1, 16) };
+const HOLDER = RegExp("^[^\\p{Cc}\\p{Cs}\\p{Bidi_C}\xad\u180e\u200b\u2028\u2029\u2060-\u206f\ufeff\ufff9-\ufffb" +
+  "\u{1bca0}-\u{1bca3}\u{1d173}-\u{1d17a}\u{e0000}-\u{e007f}]{1,64}$", "u");
 
 export const ENVELOPE = { payload: STRING, payloadType: STRING, signatures: [{ keyid: STRING, sig: STRING }] };
 
 export const TRUST = {
   _type: STRING, domain: NAME, version: SEQ, prev_sha256: maybe(SHA), issued_at: COUNT,
-  expires: COUNT, keys: mapOf(SHA, { keytype: STRING, scheme: STRING, public: SHA, not_after: maybe(COUNT) }),
+  expires: COUNT,
+  keys: mapOf(SHA, { keytype: STRING, scheme: STRING, public: SHA, not_after: maybe(COUNT), "holder?": HOLDER }),
   roles: { root: ROLE, epoch: ROLE, beat: ROLE, halt: ROLE, resume: ROLE, log: ROLE, witness: ROLE },
   revoked: [{ keyid: SHA, reason: TEXT, at: COUNT }],
   floors: { epoch: maybe(MARK), beat: mapOf(SHA, COUNT), halt: COUNT },
