@@ -1,0 +1,1 @@
+"""Decides whether the given audit logs are all the logs of a period, with all their records."""
