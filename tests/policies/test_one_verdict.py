@@ -16,14 +16,14 @@ import pytest
 from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.policy import cases
 from sidecar.cli.policy.explain import Explanation
-from sidecar.cli.policy.replay.candidate import Assumptions, Candidate
-from sidecar.cli.policy.replay.flips import Group, Kind
 from sidecar.core.decision.gate import Gate
 from sidecar.core.instant import WallMs
 from sidecar.core.log import record
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
+from sidecar.explain.replay.candidate import Assumptions, Candidate
+from sidecar.explain.replay.flips import Group, Kind
 from tests.audit import journals
 from tests.proxy.world import World, running
 

@@ -7,10 +7,10 @@ and `verdicts.json`, what that release decided about some requests under it.
 import json
 from pathlib import Path
 
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
+from sidecar.explain.replay.fixture import Fixture
 
 FOLDER = Path(__file__).parent / "signed_before"
 

@@ -13,7 +13,6 @@ from datetime import datetime
 from typing import Any, get_args
 
 from sidecar.cli.manifests import schema_parts
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.manifests.manifest import ManifestReader
 from sidecar.cli.manifests.value_types import (
     ValueType,
@@ -37,6 +36,7 @@ from sidecar.core.request.head import Header
 from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
 from sidecar.core.rules.policy_body import DURATION_MAX_MS, Method
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.fixture import Fixture
 
 KIND = "GatePolicyTest"
 LEASES = ("live", "none")

@@ -17,7 +17,6 @@ import click
 from sidecar import __version__
 from sidecar.cli.manifests import loader, manifest
 from sidecar.cli.manifests.case import KIND
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.options.common_options import DURATION, EXISTING_FILE, text_output_option
 from sidecar.cli.output import console
 from sidecar.cli.policy import cases, request
@@ -25,6 +24,7 @@ from sidecar.core.decision.gate import decide
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.fixture import Fixture
 
 FIRST_LOOPS = 100
 MS_PER_S = 1000

@@ -17,7 +17,6 @@ from pathlib import Path
 from sidecar import file_kind
 from sidecar.cli.manifests import loader, manifest
 from sidecar.cli.manifests.case import EXPECT, KIND, read_fixture
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.manifests.manifest import ManifestReader
 from sidecar.config.yaml_document import Node
 from sidecar.core.decision.gate import Decision, Denial, Exempt, Permit, decide
@@ -27,6 +26,7 @@ from sidecar.core.rules.clauses import Clause
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import Policy, Rule
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.fixture import Fixture
 from sidecar.file_kind import FileKind
 
 

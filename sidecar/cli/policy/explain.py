@@ -6,7 +6,6 @@ from typing import Any
 
 import click
 
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.output import console
 from sidecar.cli.policy import cases, request
@@ -15,6 +14,7 @@ from sidecar.cli.policy.trace import Check, Outcome, Step, Trace, context_of, re
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.fixture import Fixture
 
 OBSERVED = "the policy is in observe mode, so the request is forwarded"
 

@@ -13,7 +13,6 @@ import click
 
 from sidecar import file_kind
 from sidecar.cli.manifests.case import KIND, read_fixture
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.manifests.manifest import ManifestReader, ResourceError, suggest
 from sidecar.cli.options.common_options import EXISTING_FILE
@@ -25,6 +24,7 @@ from sidecar.config.yaml_document import Items, Node, Scalar, Table
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.fixture import Fixture
 from sidecar.file_kind import FileKind
 
 F = TypeVar("F", bound=Callable[..., object])

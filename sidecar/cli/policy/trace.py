@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.policy import expression_values
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.expression_values import Part
@@ -32,6 +31,7 @@ from sidecar.core.rules.policy_body import (
 )
 from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.policy.wording import to_text
+from sidecar.explain.replay.fixture import Fixture
 
 
 class Outcome(Enum):

@@ -7,7 +7,6 @@ from aiohttp import web
 
 from sidecar.console.governance import disclosure, sentences
 from sidecar.console.governance.archive import Archive
-from sidecar.console.governance.comparison import compare_epochs
 from sidecar.console.governance.forgeries import ForgeryFinder
 from sidecar.console.governance.governance_logs import GovernanceLogs
 from sidecar.console.server.answers import ApiError, integer_parameter, json_answer, text_parameter
@@ -16,6 +15,7 @@ from sidecar.console.server.events import Topic
 from sidecar.core import canonical, expiry
 from sidecar.core.reason import ProtocolError
 from sidecar.explain.policy.effect import combine
+from sidecar.explain.policy.epoch_differences import compare_epochs
 
 EPOCHS_MAX = 200  # in one answer
 EXPIRY_MIN = 4  # entries that are listed although no warning is due

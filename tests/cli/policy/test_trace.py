@@ -5,7 +5,6 @@ from dataclasses import replace
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.trace import Outcome, Trace, context_of, reason_without_rules
 from sidecar.core import canonical
@@ -24,6 +23,7 @@ from sidecar.core.rules.policy_body import (
     RuleBody,
 )
 from sidecar.core.rules.routes import NO_ROUTES
+from sidecar.explain.replay.fixture import Fixture
 from tests import builders
 from tests.cli.policy.policies import HEADS, policies
 

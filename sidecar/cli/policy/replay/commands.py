@@ -19,13 +19,14 @@ from sidecar.cli.policy.replay import denial_report, flip_report, record_source
 from sidecar.cli.policy.replay.access_log import source as access_log
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
 from sidecar.cli.policy.replay.access_log.source import LogSummary
-from sidecar.cli.policy.replay.candidate import Assumptions, Candidate, Replay
 from sidecar.cli.policy.replay.denials import Denials, Result
-from sidecar.cli.policy.replay.flips import FLIPS, Flips, Kind
+from sidecar.cli.policy.replay.log_replay import Replay
 from sidecar.cli.policy.replay.record_source import Source
 from sidecar.core import canonical
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
+from sidecar.explain.replay.candidate import Assumptions, Candidate
+from sidecar.explain.replay.flips import FLIPS, Flips, Kind
 
 LOG_ASSUMPTIONS = (
     "a fresh lease and epoch, no halt, each logged header sent once, and no request over a limit "

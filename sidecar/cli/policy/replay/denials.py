@@ -8,9 +8,9 @@ from enum import Enum
 from functools import lru_cache
 from typing import NamedTuple
 
-from sidecar.cli.policy.replay.flips import EXAMPLES, GROUPS_MAX
 from sidecar.core.log.record import DecisionRecord
 from sidecar.core.reason import Reason
+from sidecar.explain.replay.flips import EXAMPLES, GROUPS_MAX
 from sidecar.proxy import mirror
 
 OTHER_PATHS = "(other paths)"

@@ -5,9 +5,9 @@ from collections.abc import Sequence
 
 from sidecar.cli.output import console
 from sidecar.cli.policy.replay.denial_report import reason_text
-from sidecar.cli.policy.replay.flips import Flips, Group, Kind, Tally
 from sidecar.cli.policy.replay.record_source import Source
 from sidecar.core.rules.policy import Policy
+from sidecar.explain.replay.flips import Flips, Group, Kind, Tally
 
 ASSUMPTIONS = (
     "a valid lease, no halt, each recorded header sent once and in one spelling, parent decisions "

@@ -16,7 +16,7 @@ from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import journal_set, tlog_client, verifier
 from sidecar.cli.options import journal_options
 from sidecar.cli.output.console import BAD_DATA, CliError
-from sidecar.cli.policy.replay.candidate import Replay
+from sidecar.cli.policy.replay.log_replay import Replay
 from sidecar.cli.policy.replay.progress import Progress
 from sidecar.core.log import record, tiles
 from sidecar.core.log.note import NoteKey

@@ -4,15 +4,15 @@ An access log was written without a gate, so it has no lease and no epoch. The r
 of `epochgate policy test`: both were signed just now.
 """
 
-from sidecar.cli.manifests.fixture import Fixture
 from sidecar.cli.policy.replay.access_log.entry import ABSENT, Entry
 from sidecar.cli.policy.replay.access_log.text_lines import SWITCHING_PROTOCOLS
-from sidecar.cli.policy.replay.candidate import CACHE_MAX, Candidate, denial_reason
 from sidecar.cli.policy.replay.denials import Finding, Result
-from sidecar.cli.policy.replay.partial_request import PartialRequest, UnrecordedError
 from sidecar.core.decision.gate import Exempt
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.explain.replay.candidate import CACHE_MAX, Candidate, denial_reason
+from sidecar.explain.replay.fixture import Fixture
+from sidecar.explain.replay.partial_request import PartialRequest, UnrecordedError
 
 _FIXTURE = Fixture()
 _ASSUMED = {

@@ -5,8 +5,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar.cli.policy.replay.partial_request import AnyRoute, UnrecordedError, read_value
-from sidecar.cli.policy.replay.recorded_request import RecordedRequest
 from sidecar.core import canonical
 from sidecar.core.log.record import PATH_MAX_BYTES, DecisionRecord, EpochRef
 from sidecar.core.request.head import single_value
@@ -17,6 +15,8 @@ from sidecar.core.rules.expression.environment import DECLARED
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.policy_body import TYPE, ModelBody, ParentBody, PolicyBody
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay.partial_request import AnyRoute, UnrecordedError, read_value
+from sidecar.explain.replay.recorded_request import RecordedRequest
 from tests import builders
 
 SHA = "0" * 64

@@ -1,8 +1,8 @@
 """Written requests are parsed as in a sidecar."""
 
 import pytest
-
 from sidecar.cli.manifests.written_request import is_forwarded, request_head
+
 from sidecar.core.reason import ProtocolError, Reason
 
 

@@ -9,13 +9,13 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NoReturn, Self
 
-from sidecar.cli.manifests import written_request
 from sidecar.core.request.head import Header, RequestHead, single_value
 from sidecar.core.request.host import Host
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import loose_name
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import EXEMPT_METHODS, Route, RouteTable, UpstreamAddress
+from sidecar.explain.replay import written_request
 from sidecar.proxy.http1.request_parser import BODILESS
 
 ALL_HEADERS = "all headers"

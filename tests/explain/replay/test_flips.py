@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.cli.policy.replay import flips
-from sidecar.cli.policy.replay.flips import EXAMPLES, Flips, Group, Kind
+from sidecar.explain.replay import flips
+from sidecar.explain.replay.flips import EXAMPLES, Flips, Group, Kind
 
 
 def group(kind: Kind, rule: str = "r") -> Group:

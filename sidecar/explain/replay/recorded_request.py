@@ -13,8 +13,6 @@ from collections.abc import Iterable
 
 from msgspec import UNSET
 
-from sidecar.cli.manifests import written_request
-from sidecar.cli.policy.replay.partial_request import AnyRoute, PartialRequest
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.log.record import PATH_MAX_BYTES, DecisionRecord
 from sidecar.core.reason import ProtocolError
@@ -22,6 +20,8 @@ from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import audit_policy
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
+from sidecar.explain.replay import written_request
+from sidecar.explain.replay.partial_request import AnyRoute, PartialRequest
 
 
 class RecordedRequest(PartialRequest):

@@ -1,0 +1,1 @@
+"""Decide requests again outside a sidecar, for test cases, replays and reports."""
