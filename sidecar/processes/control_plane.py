@@ -121,6 +121,7 @@ class ControlPlane:
             "domain": parts.trust.domain,
             "service": parts.config.service,
             "instance": parts.identity.instance,
+            "version": __version__,
             "mirror": parts.config.proxy.mirror,
             "authz": {name: str(where) for name, where in parts.config.proxy.authz.items()},
             "peers": parts.observer.peers(),

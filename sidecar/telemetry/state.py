@@ -4,6 +4,7 @@ The description contains no address, no key and nothing of a request, because ev
 the status port can read it.
 """
 
+from sidecar.core import demands
 from sidecar.core.decision.gate import closed_reason
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.decision.validations import validate
@@ -39,6 +40,7 @@ def describe(snapshot: Snapshot, now: Now) -> dict[str, object]:
             "issued_at": epoch.predicate.issued_at,
             "not_after": epoch.predicate.not_after,
             "enforcement": epoch.predicate.enforcement,
+            "demands": [demand.value for demand in demands.of_epoch(epoch.predicate)],
             "tenants": list(epoch.predicate.scope.tenants),
         },
         "validations": [

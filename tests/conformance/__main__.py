@@ -19,7 +19,7 @@ def main():
         return 0
     results = campaign.run(all_checks.EVERY, None, keep=False)
     rows = outcome.rows(results, {})
-    page.PATH.write_text(page.update(text, {row.item.id: row.result for row in rows}))
+    page.PATH.write_text(page.update(text, {row.item: row.result for row in rows}))
     return int(not all(result.held for result in results))
 
 

@@ -4,7 +4,7 @@ import re
 
 from sidecar.cli.conformance import outcome
 from sidecar.cli.conformance.checks import all_checks
-from sidecar.cli.conformance.items import ITEMS, SECTIONS
+from sidecar.explain.requirements import ITEMS, SECTIONS
 from tests.paths import ROOT
 
 PATH = ROOT / "docs" / "conformance.md"

@@ -5,8 +5,11 @@ import json
 import pytest
 from click.testing import CliRunner
 
+from sidecar import __version__
 from sidecar.cli.conformance.checks import all_checks
 from sidecar.cli.main import epochgate
+from sidecar.core.log.record import TEST_ANNOTATION
+from sidecar.explain import requirement_results
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -21,7 +24,11 @@ def test_a_running_sidecar_conforms_and_its_upstream_gets_no_request(deployment)
         check.name for check in all_checks.ON_VIEW
     ]
     results = {row["item"]: row["result"] for row in document["items"]}
-    assert (results["3.1"], results["4.6"]) == ("held", "not run")
-    assert results["11.1"] == "not run"
+    assert (results["3.1"], results["4.6"]) == ("in part", "not tested")
+    assert (results["2.6"], results["11.1"]) == ("not demanded", "not tested")
+    run = requirement_results.parse(done.stdout_bytes).run
+    assert (run.target, run.sidecar_version) == ("installation", __version__)
+    marks = [record.get("annotations") for record in view.records("decision")[-2:]]
+    assert marks == [{TEST_ANNOTATION: "conformance"}] * 2
     assert "needs the console" in document["items"][-1]["seen"]
     assert deployment.received_ids() == before

@@ -12,11 +12,11 @@ from sidecar.cli.conformance import runner
 from sidecar.cli.conformance.check import Check, Result
 from sidecar.cli.conformance.checks import all_checks
 from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.items import BY_ID, SECTIONS
 from sidecar.cli.conformance.view import View
 from sidecar.cli.local_fleet.fleet import running
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.explain.requirements import BY_ID, SECTIONS
 
 _MS_PER_S = 1000
 

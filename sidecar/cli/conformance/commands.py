@@ -4,14 +4,15 @@ import sys
 from pathlib import Path
 
 import click
+import msgspec
 
-from sidecar.cli.conformance import campaign, outcome, target
+from sidecar.cli.conformance import campaign, installation, outcome, target
 from sidecar.cli.conformance.check import Result
 from sidecar.cli.conformance.checks import all_checks
-from sidecar.cli.conformance.items import ITEMS
-from sidecar.cli.conformance.outcome import Row
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.output import console
+from sidecar.explain.requirement_results import GAP, ItemResult, Run
+from sidecar.explain.requirements import ITEMS
 
 EXAMPLE = """\b
 Example:
@@ -83,7 +84,10 @@ def conformance(
 
     By default, the command starts a test deployment on loopback ports and causes faults in it. With
     --against or --config, the command inspects a running sidecar instead, and skips checks that
-    cause faults. The exit status is 0 if no check has failed.
+    cause faults. A requirement is held only if all of its checks ran. Otherwise it is held in part,
+    not tested, or not demanded by the epoch of that sidecar.
+
+    The exit status is 0 if no check has failed.
     """
     checks = all_checks.EVERY
     chosen = campaign.choose(checks, only)
@@ -92,11 +96,12 @@ def conformance(
         print_items(available, output)
         return
     view = target.find_view(against, audit, config)
+    run, not_demanded = installation.inspect(view)
     if view is not None:
         results = campaign.inspect(view, chosen)
     else:
         results = campaign.run(chosen, folder, keep=keep)
-    print_results(outcome.rows(results, available), results, output)
+    print_results(run, outcome.rows(results, available, not_demanded), results, output)
     sys.exit(console.OK if all(result.held for result in results) else console.FAILURE)
 
 
@@ -120,30 +125,20 @@ def print_items(available: dict[str, list[str]], output: str) -> None:
     headers = ("item", "requirement", "mechanism", "reasons", "checks")
     rows = [
         (item.id, item.words, item.mechanism, item.codes or None,
-         ", ".join(available.get(item.id, ())) or outcome.GAP)
+         ", ".join(available.get(item.id, ())) or GAP)
         for item in ITEMS
     ]  # fmt: skip
     console.table(headers, rows)
 
 
-def print_results(rows: list[Row], results: list[Result], output: str) -> None:
+def print_results(run: Run, rows: list[ItemResult], results: list[Result], output: str) -> None:
     """Print the result of each item, and with JSON also of each check."""
     if output == "json":
         console.print_json(
             {
                 "summary": outcome.count_results(rows),
-                "items": [
-                    {
-                        "item": row.item.id,
-                        "requirement": row.item.words,
-                        "mechanism": row.item.mechanism,
-                        "result": row.result,
-                        "seen": row.seen,
-                        "missing": row.item.missing,
-                        "checks": list(row.checks),
-                    }
-                    for row in rows
-                ],
+                "run": msgspec.to_builtins(run),
+                "items": msgspec.to_builtins(rows),
                 "checks": [
                     {
                         "check": result.check,
@@ -160,7 +155,8 @@ def print_results(rows: list[Row], results: list[Result], output: str) -> None:
     console.print_text()
     headers = ("item", "requirement", "mechanism", "seen", "result")
     cells = [
-        (row.item.id, row.item.words, row.item.mechanism, row.seen, row.result) for row in rows
+        (row.item, row.requirement, row.mechanism, row.seen, outcome.describe(row)) for row in rows
     ]
     console.table(headers, cells)
     console.print_text("", f"{len(rows)} items: {outcome.count_results(rows)}")
+    console.print_text(installation.describe(run))

@@ -1,59 +1,72 @@
 """Summarize the results of checks in one row per requirement."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 
 from sidecar.cli.conformance.check import Result
-from sidecar.cli.conformance.items import ITEMS, Item
-
-HELD = "held"
-PART = "in part"
-BROKEN = "BROKEN"
-GAP = "GAP"
-NOT_RUN = "not run"
-
-
-@dataclass(frozen=True, slots=True)
-class Row:
-    """Result for one requirement.
-
-    Attributes:
-        item: The requirement.
-        checks: Names of the checks that ran for it.
-        seen: What the most specific of these checks saw.
-        result: `HELD`, `PART`, `BROKEN`, `GAP` or `NOT_RUN`.
-    """
-
-    item: Item
-    checks: tuple[str, ...]
-    seen: str
-    result: str
+from sidecar.explain.requirement_results import (
+    BROKEN,
+    GAP,
+    HELD,
+    NOT_DEMANDED,
+    NOT_TESTED,
+    PART,
+    RESULTS,
+    ItemResult,
+)
+from sidecar.explain.requirements import ITEMS, Item
 
 
-def rows(results: Sequence[Result], available: Mapping[str, Sequence[str]]) -> list[Row]:
+def rows(
+    results: Sequence[Result],
+    available: Mapping[str, Sequence[str]],
+    not_demanded: Mapping[str, str] | None = None,
+) -> list[ItemResult]:
     """Return one row for each requirement.
 
     Args:
         results: Results of the checks that ran.
         available: Requirement -> names of all checks for it.
+        not_demanded: Requirement -> why the inspected installation does not demand it.
     """
-    return [_row(item, results, available.get(item.id, ())) for item in ITEMS]
+    found = []
+    for item in ITEMS:
+        own = [result for result in results if item.id in result.items]
+        names = tuple(result.check for result in own)
+        others = [name for name in available.get(item.id, ()) if name not in names]
+        word, seen = _judge(item, own, others, (not_demanded or {}).get(item.id))
+        total = len(names) + len(others)
+        found.append(
+            ItemResult(item.id, item.words, item.mechanism, word, seen, item.missing, names, total)
+        )
+    return found
 
 
-def _row(item: Item, results: Sequence[Result], available: Sequence[str]) -> Row:
-    own = [result for result in results if item.id in result.items]
-    names = tuple(result.check for result in own)
-    broken = [result for result in own if not result.held]
-    if broken:
-        return Row(item, names, f"{broken[0].check}: {broken[0].seen}", BROKEN)
+def _judge(
+    item: Item, own: Sequence[Result], others: Sequence[str], why_not_demanded: str | None
+) -> tuple[str, str]:
+    """Return the result of a requirement and what was seen. `others` did not run."""
+    if broken := [result for result in own if not result.held]:
+        return BROKEN, f"{broken[0].check}: {broken[0].seen}"
+    if why_not_demanded is not None:
+        return NOT_DEMANDED, why_not_demanded
     if own:
-        most_specific = min(own, key=lambda result: len(result.items))
-        note = f"; missing: {item.missing}" if item.missing else ""
-        return Row(item, names, most_specific.seen + note, PART if item.missing else HELD)
-    if available:
+        notes = [min(own, key=lambda result: len(result.items)).seen]  # of the most specific check
+        if others:
+            notes.append(f"not tested by {', '.join(others)}")
+        if item.missing:
+            notes.append(f"missing: {item.missing}")
+        return PART if others or item.missing else HELD, "; ".join(notes)
+    if others:
         needs = f", which needs {item.needs}" if item.needs else ""
-        return Row(item, (), f"by {', '.join(available)}{needs}", NOT_RUN)
-    return Row(item, (), item.missing or "nothing checks this", GAP)
+        return NOT_TESTED, f"by {', '.join(others)}{needs}"
+    return GAP, item.missing or "nothing checks this"
+
+
+def describe(row: ItemResult) -> str:
+    """Return the result of a row, with the number of checks if only some of them ran."""
+    if row.result == PART and len(row.checks) < row.checks_total:
+        return f"{PART}: {len(row.checks)} of {row.checks_total}"
+    return row.result
 
 
 def by_item(checks: Iterable[tuple[str, tuple[str, ...]]]) -> dict[str, list[str]]:
@@ -65,8 +78,7 @@ def by_item(checks: Iterable[tuple[str, tuple[str, ...]]]) -> dict[str, list[str
     return names
 
 
-def count_results(found: Sequence[Row]) -> str:
+def count_results(found: Sequence[ItemResult]) -> str:
     """Return how often each result occurs, such as `78 held, 1 GAP`."""
-    words = (HELD, PART, BROKEN, GAP, NOT_RUN)
-    counts = {word: sum(row.result == word for row in found) for word in words}
+    counts = {word: sum(row.result == word for row in found) for word in RESULTS}
     return ", ".join(f"{count} {word}" for word, count in counts.items() if count)

@@ -8,9 +8,9 @@ from click.testing import CliRunner
 
 from sidecar.cli.conformance import campaign
 from sidecar.cli.conformance.checks import all_checks
-from sidecar.cli.conformance.items import ITEMS
 from sidecar.cli.main import epochgate
 from sidecar.cli.output.console import CliError
+from sidecar.explain.requirements import ITEMS
 
 
 def names(*only: str) -> set[str]:
@@ -49,7 +49,8 @@ def test_a_sidecar_that_is_down_does_not_conform() -> None:
     )
     assert done.exit_code == 1
     assert "/livez answered 0" in done.output
-    assert "not run" in done.output
+    assert "not tested" in done.output
+    assert "a running sidecar that did not say who it is" in done.output
 
 
 def test_a_check_removes_its_deployment(tmp_path: Path) -> None:
@@ -57,7 +58,7 @@ def test_a_check_removes_its_deployment(tmp_path: Path) -> None:
     done = CliRunner(env={"TMPDIR": str(tmp_path)}).invoke(epochgate, arguments)
     assert done.exit_code == 0, done.output
     rows = {row["item"]: row for row in json.loads(done.stdout)["items"]}
-    assert rows["8.3"]["result"] == "held"
-    assert rows["8.7"]["result"] == "held"
-    assert rows["1.1"]["result"] == "not run"
+    assert (rows["8.7"]["result"], rows["8.7"]["checks_total"]) == ("in part", 2)
+    assert rows["1.1"]["result"] == "not tested"
+    assert json.loads(done.stdout)["run"]["target"] == "test fleet"
     assert list(tmp_path.iterdir()) == []

@@ -14,6 +14,7 @@ from sidecar.core.decision.validations import VALIDATIONS
 from sidecar.core.reason import BY_CODE
 
 UNROUTED = "/epochgate-conformance/no-such-route"
+MARK = {"x-epochgate-test": "conformance"}  # the audit log shows these requests as tests
 SECTION_3 = tuple(f"3.{number}" for number in range(1, 9))
 TRIES = 3
 
@@ -56,7 +57,7 @@ async def consistent_state(view: View) -> str:
 @covers("1.6", "8.3")
 async def unrouted_request(view: View) -> str:
     """Request a path without a route: the denial has a reason, a decision ID and an error body."""
-    answer = await view.ask("GET", UNROUTED)
+    answer = await view.ask("GET", UNROUTED, MARK)
     expect(answer.status in (403, 503), f"GET {UNROUTED} got {answer}")
     expected = {"origin": "gate", "decision": "deny"}
     headers = {name: answer.headers.get(f"x-epochgate-{name}") for name in expected}
@@ -72,7 +73,7 @@ async def unrouted_request(view: View) -> str:
 @covers("1.6")
 async def refused_methods(view: View) -> str:
     """Send a TRACE request: it is never forwarded."""
-    answer = await view.ask("TRACE", UNROUTED)
+    answer = await view.ask("TRACE", UNROUTED, MARK)
     expect(answer.status in (405, 503), f"TRACE got {answer}")
     expect(answer.code in BY_CODE, f"reason {answer.code!r} is not in the table")
     return str(answer)
