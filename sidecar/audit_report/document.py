@@ -10,13 +10,16 @@ import msgspec
 
 from sidecar.audit_report.changes.section import Section as Changes
 from sidecar.audit_report.decisions.section import Section as Decisions
+from sidecar.audit_report.governed.section import Section as Governed
+from sidecar.audit_report.logs.section import Section as Logs
+from sidecar.audit_report.logs.section import Verdict
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.record_ref import RecordRef
+from sidecar.audit_report.stops.section import Section as Stops
 from sidecar.audit_report.subject.section import Section as Subject
 
 FORMAT = "epochgate-audit-report/1"
 
-Verdict = Literal["complete", "not complete", "not provable"]
 FindingLevel = Literal["fault", "warning", "note"]
 FindingKind = Literal[
     "missing-log", "damaged-log", "evidence", "observe-mode", "let-through", "replay", "halt",
@@ -122,7 +125,10 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
     format: str = FORMAT
     summary: Summary
     subject: Subject | None = None
+    logs: Logs
+    governed: Governed
     decisions: Decisions
+    stops: Stops | None
     changes: Changes | None
     not_proved: tuple[Limit, ...]
     requirements: Requirements | None
