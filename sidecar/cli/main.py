@@ -17,6 +17,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from sidecar import __version__
+from sidecar.audit.format.log_folders import NoLogError
 from sidecar.cli.output import console
 from sidecar.config.problem import ConfigError
 from sidecar.core.reason import ProtocolError
@@ -207,6 +208,7 @@ _EXIT_CODES: tuple[tuple[type[BaseException], int], ...] = (
     (ProtocolError, console.BAD_DATA),
     (KeyFileRefusedError, console.PERMISSION),
     (KeyFileError, console.BAD_DATA),
+    (NoLogError, console.BAD_DATA),
     (PermissionError, console.PERMISSION),
     (OSError, console.FAILURE),
     (click.Abort, INTERRUPTED),

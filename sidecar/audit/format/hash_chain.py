@@ -21,13 +21,15 @@ class HashChain:
     Attributes:
         tree: Merkle tree over all records so far.
         prev: SHA-256 of the last record, hex. The next record must contain it.
+        leaf: Leaf hash of the last record that was added.
     """
 
-    __slots__ = ("prev", "tree")
+    __slots__ = ("leaf", "prev", "tree")
 
     def __init__(self, boundary: SegmentBoundary = BEGINNING) -> None:
         self.tree = merkle.Tree(boundary.size, boundary.subtrees)
         self.prev = boundary.prev
+        self.leaf = b""
 
     def boundary(self, segment: int) -> SegmentBoundary:
         """Return the current position as the start of a segment."""
@@ -66,5 +68,6 @@ class HashChain:
 
         The caller later compares the root of the tree with a signed one.
         """
-        self.tree.append(merkle.leaf_hash(line))
+        self.leaf = merkle.leaf_hash(line)
+        self.tree.append(self.leaf)
         self.prev = hashlib.sha256(line).hexdigest()

@@ -11,6 +11,7 @@ They are plain text, so `tail`, `grep` and `jq` can read them.
   warning is missing.
 * A line is read up to `LINE_MAX` bytes, whatever the file contains.
 * Old segments may have been pruned. The file `base` then contains the number of the first one.
+* `lines`, `first_lines` and `remaining_lines` also read an export, as if it were a journal.
 
 Source: fallocate(2); ftruncate(2).
 """
@@ -25,7 +26,7 @@ from itertools import islice
 from pathlib import Path
 
 from sidecar import atomic_file
-from sidecar.audit.format import log_start
+from sidecar.audit.format import exports, log_start
 from sidecar.core.log.record import MAX_BYTES
 from sidecar.core.reason import ProtocolError, Reason
 
@@ -102,6 +103,16 @@ def find_pruned(folder: Path, first: int) -> list[Path]:
 
 def _all_segments(folder: Path) -> list[Path]:
     return sorted(path for path in folder.iterdir() if NAME_PATTERN.fullmatch(path.name))
+
+
+def is_export(folder: Path) -> bool:
+    """Return whether a folder contains an export, and no segments."""
+    return exports.has_tiles(folder) and not _all_segments(folder)
+
+
+def data_files(folder: Path) -> list[Path]:
+    """Return the paths of all segments of a journal, or of all tiles and bundles of an export."""
+    return _all_segments(folder) or exports.files(folder)
 
 
 def create(folder: Path, number: int) -> int:
@@ -231,7 +242,7 @@ def read(path: Path, start: int) -> Iterator[bytes]:
 
 
 def lines(folder: Path, first: int | None = None) -> Iterator[bytes]:
-    """Yield all lines of a journal with their newlines.
+    """Yield all lines of a journal or an export with their newlines.
 
     Segments that are pruned meanwhile are skipped.
 
@@ -243,6 +254,9 @@ def lines(folder: Path, first: int | None = None) -> Iterator[bytes]:
         ProtocolError: AUDIT_CHAIN_BREAK if a segment is missing.
         OSError: a segment cannot be read.
     """
+    if is_export(folder):
+        yield from (entry + b"\n" for entry in exports.entries(folder))
+        return
     for path in find(folder, first):
         try:
             yield from read(path, 0)
@@ -252,7 +266,7 @@ def lines(folder: Path, first: int | None = None) -> Iterator[bytes]:
 
 
 def first_lines(folder: Path, first: int, count: int) -> Iterator[bytes]:
-    """Return an iterator over the first complete lines of a journal, without their newlines.
+    """Return an iterator over the first complete lines of a log, without their newlines.
 
     Args:
         folder: Folder of the journal.
@@ -263,8 +277,28 @@ def first_lines(folder: Path, first: int, count: int) -> Iterator[bytes]:
         ProtocolError: AUDIT_CHAIN_BREAK if a segment is missing.
         OSError: a segment cannot be read.
     """
+    if is_export(folder):
+        return exports.entries(folder, 0, count)
     lines_read = (line for path in find(folder, first) for line in read(path, 0))
     return islice((line[:-1] for line in lines_read if line.endswith(b"\n")), count)
+
+
+def remaining_lines(folder: Path) -> Iterator[bytes]:
+    """Yield the lines of a damaged log without newlines, also those after a missing file.
+
+    Raises:
+        OSError: a file cannot be read.
+    """
+    if is_export(folder):
+        yield from exports.remaining_entries(folder)
+        return
+    try:
+        first = log_start.first_segment(folder)
+    except ProtocolError:
+        first = 0
+    for path in _all_segments(folder):
+        if number_of(path) >= first:
+            yield from (line[:-1] for line in read(path, 0) if line.endswith(b"\n"))
 
 
 def read_torn_write(path: Path, offset: int) -> TornWrite | None:

@@ -1,6 +1,7 @@
 """Finds records by their index, without reading the log from its start. Nothing is verified.
 
-The lines of a journal are ordered by `seq`, so a binary search finds the segment and the line.
+The lines of a journal are ordered by `seq`, so a binary search finds the segment and the line. In
+an export, the index gives the file.
 """
 
 import bisect
@@ -10,7 +11,7 @@ from typing import BinaryIO
 
 import msgspec
 
-from sidecar.audit.format import segments
+from sidecar.audit.format import exports, segments
 from sidecar.core.reason import ProtocolError, Reason
 
 _END = 2**63  # stands for the index of a line that is not written yet
@@ -30,6 +31,9 @@ def lines_between(folder: Path, first: int, end: int) -> Iterator[bytes]:
         ProtocolError: AUDIT_CHAIN_BREAK if a segment is missing or a line is no record.
         OSError: a segment cannot be read, for example because it is being pruned.
     """
+    if segments.is_export(folder):
+        yield from exports.entries(folder, first, end)
+        return
     paths = segments.find(folder)
     start = max(0, bisect.bisect_right(paths, first, key=_first_index) - 1)
     for path in paths[start:]:

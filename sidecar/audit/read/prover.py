@@ -1,4 +1,4 @@
-"""Makes inclusion proofs and tile copies of a journal that others can verify on their own.
+"""Makes inclusion proofs and exports of a journal or an export, which others can verify alone.
 
 Both read the records under the newest checkpoint once and calculate their root on the way. If the
 records do not match the signed root, nothing is handed out. A caller that makes many proofs can
@@ -27,6 +27,10 @@ RunRoot = Callable[[LogStart, proof.Run], bytes]  # returns the root over a run 
 
 class NotYetError(Exception):
     """No checkpoint covers the record yet, or there is no checkpoint."""
+
+
+class NoRecordError(NotYetError):
+    """The log ends before the record. It is an older copy, or it has lost records."""
 
 
 class PrunedError(Exception):
@@ -60,6 +64,7 @@ def prove(folder: Path, index: int, key: NoteKey, progress: Progress | None = No
         progress: Called from time to time.
 
     Raises:
+        NoRecordError: the log ends before the record.
         NotYetError: no checkpoint covers the record.
         PrunedError: the record was pruned.
         ProtocolError: the checkpoint is not signed by the key, or the records do not match it.
@@ -96,6 +101,10 @@ def _covering_checkpoint(
         folder, key
     )
     if index >= checkpoint.size:
+        if next(lookup.lines_between(folder, index, index + 1), None) is None:
+            raise NoRecordError(
+                f"the log has no record {index}; its checkpoint covers {checkpoint.size}"
+            )
         raise NotYetError(f"record {index}: the newest checkpoint covers {checkpoint.size} records")
     if index < start.pruned:
         raise PrunedError(f"record {index} was pruned, as record {start.record} documents")
@@ -121,13 +130,13 @@ def _prove(
 
 
 def export(folder: Path, to: Path, key: NoteKey, progress: Progress | None = None) -> Checkpoint:
-    """Copy the log as static files in the format C2SP tlog-tiles. The checkpoint is written last.
+    """Copy the log as static files in the format C2SP tlog-tiles. The checkpoint follows its tiles.
 
     Args:
         folder: Folder of the journal; it may be in use.
         to: Target folder; created if it does not exist. Files of an older copy of the same log are
             kept or replaced by files with the same content.
-        key: Key of the log.
+        key: Key of the log. It is written to `log.vkey` beside the checkpoint.
         progress: Called from time to time.
 
     Raises:
@@ -144,6 +153,8 @@ def export(folder: Path, to: Path, key: NoteKey, progress: Progress | None = Non
 def _export(
     folder: Path, start: LogStart, to: Path, key: NoteKey, progress: Progress | None
 ) -> Checkpoint:
+    # Read first, so that it covers no more records than the checkpoint.
+    cosigned = checkpoints.read_cosigned_raw(folder)
     raw, checkpoint = _newest_checkpoint(folder, key)
     if start.pruned:
         raise PrunedError(f"records 0 to {start.pruned - 1} were pruned")
@@ -153,7 +164,10 @@ def _export(
             _replace_file(to / name, content)
     for name, content in tiler.partial_files():
         _replace_file(to / name, content)
+    _replace_file(to / checkpoints.VKEY, f"{key}\n".encode())
     _replace_file(to / checkpoints.CHECKPOINT, raw)
+    if cosigned is not None:
+        _replace_file(to / checkpoints.COSIGNED, cosigned)
     return checkpoint
 
 

@@ -1,16 +1,19 @@
-"""Reads the unverified end of a journal, also while it grows."""
+"""Reads the unverified end of a journal or an export, also while it grows."""
 
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar.audit.format import segments
+from sidecar.audit.format import exports, segments
 
 
 @dataclass(slots=True)
 class Position:
-    """A position in a journal: number of the segment and byte offset in it."""
+    """A position in a journal: number of the segment and byte offset in it.
+
+    In an export, `offset` is the index of the next record.
+    """
 
     number: int
     offset: int
@@ -27,6 +30,9 @@ def last_lines(folder: Path, count: int) -> tuple[list[bytes], Position]:
         ProtocolError: a segment is missing.
         OSError: a segment cannot be read.
     """
+    if segments.is_export(folder):
+        size = exports.claimed_size(folder)
+        return list(exports.entries(folder, max(size - count, 0), size)), Position(0, size)
     lines: list[bytes] = []
     numbers = [segments.number_of(path) for path in segments.find(folder)] or [0]
     end_position = position = Position(numbers[-1], 0)
@@ -41,6 +47,11 @@ def last_lines(folder: Path, count: int) -> tuple[list[bytes], Position]:
 
 def new_lines(folder: Path, position: Position) -> Iterator[bytes]:
     """Yield the complete lines after a position, without newlines, and advance the position."""
+    if segments.is_export(folder):
+        for entry in exports.entries(folder, position.offset):
+            position.offset += 1
+            yield entry
+        return
     while True:
         # Checked before reading: once the next segment has content, this one is complete.
         is_complete = _size(folder, position.number + 1) > 0
