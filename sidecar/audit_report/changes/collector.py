@@ -1,0 +1,252 @@
+"""Finds the changes and exceptional events of a period for section 5.
+
+In Kubernetes, new code or settings usually arrive with a new pod, which has a new log. The first
+setup of each instance is therefore compared with that of the instances of its service before it.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+import msgspec
+
+from sidecar.audit.format import counted_denials
+from sidecar.audit_report.changes import setup, trust_changes
+from sidecar.audit_report.changes.section import Change, ChangedValue, Kind, Section
+from sidecar.audit_report.changes.setup import Setup
+from sidecar.audit_report.decisions.running_models import main_log
+from sidecar.audit_report.period import Period
+from sidecar.audit_report.record_ref import RecordRef
+from sidecar.audit_report.wording import counted, reason_text
+from sidecar.core.log.record import StateChangeRecord
+from sidecar.core.objects.trust_body import TrustBody
+
+CHANGES_MAX = 200  # listed changes of each kind; the earliest are kept
+
+_WHAT: dict[Kind, str] = {"settings": "settings", "code": "code", "model": "model files"}
+
+
+@dataclass(frozen=True, slots=True)
+class AdoptedTrust:
+    """A trust document of a governance log, with the time and the record of its adoption."""
+
+    body: TrustBody
+    at_ms: int
+    record: RecordRef
+
+
+@dataclass(frozen=True, slots=True)
+class _Measured:
+    """A setup that an instance began to run with."""
+
+    at_ms: int
+    record: RecordRef
+    setup: Setup
+    is_first: bool
+
+
+class Collector:
+    """Reads the records of state changes. It needs no decisions and no outcomes."""
+
+    def __init__(self, period: Period, trust_documents: Sequence[AdoptedTrust] = ()) -> None:
+        self._period = period
+        self._trust_documents = {adopted.body.version: adopted for adopted in trust_documents}
+        self._changes: dict[Kind, list[Change]] = {}
+        self._counts = Counter[Kind]()
+        self._first_adoptions: dict[int, Change] = {}
+        self._measured: dict[str, list[_Measured]] = {}  # by service
+        self._known_setups: dict[frozenset[tuple[str, str | None]], Setup] = {}
+        self._containment: Change | None = None
+        self.begin_log("")
+
+    def begin_log(self, name: str) -> None:
+        """Begin the next log."""
+        self._end_containment(None)
+        self._log = name
+        self._setup: Setup = {}
+        self._last_type: str | None = None
+        self._is_measured = self._has_new_settings = False
+
+    def add(self, record: StateChangeRecord) -> None:
+        """Take the next record of the log."""
+        detail = record.detail
+        match record.type:
+            case "start":
+                self._add_start(record)
+            case "runtime":
+                self._add_setup(record)
+                self._remember_setup(record)
+            case "transition":
+                self._add_transition(record)
+            case "stop":
+                self._end_containment(record.ts)
+            case "conflict":
+                text = (
+                    f"The sidecar found signed objects that contradict each other: "
+                    f"{reason_text(str(detail.get('reason')))}. The evidence has the ID "
+                    f"{detail.get('evidence')}."
+                )
+                self._keep(self._change("conflict", record, text))
+            case "gap":
+                self._add_gap(record)
+            case "recovered":
+                text = (
+                    f"The sidecar removed an incomplete record of {detail.get('size')} bytes, "
+                    "which it was writing when its process or machine stopped."
+                )
+                self._keep(self._change("gap", record, text))
+                return  # It stands between the last record of a process and the next start.
+            case "prune":
+                text = (
+                    f"The sidecar deleted the records before number {detail.get('size')}, and "
+                    f"kept their root (cause: {detail.get('cause', 'not recorded')})."
+                )
+                self._keep(self._change("prune", record, text))
+            case "trust":
+                self._add_trust(record)
+            case _:
+                pass
+        self._last_type = record.type
+
+    def _add_start(self, record: StateChangeRecord) -> None:
+        self._end_containment(record.ts)
+        if self._last_type is not None:
+            how = (
+                "after a regular stop" if self._last_type == "stop"
+                else "without a record of a stop: its process was killed, or its machine failed"
+            )  # fmt: skip
+            self._keep(self._change("restart", record, f"The sidecar started again {how}."))
+        self._has_new_settings = False
+        self._add_setup(record)
+
+    def _add_setup(self, record: StateChangeRecord) -> None:
+        old, self._setup = self._setup, setup.after(self._setup, record)
+        if main_log(self._log) != self._log:
+            return  # The main log of the sidecar shows the same change.
+        for kind, values in setup.differences(old, self._setup):
+            text = f"The {_WHAT[kind]} of the sidecar changed."
+            if kind == "settings" and record.type == "start":
+                self._has_new_settings = True
+            elif kind == "settings":
+                text = self._explain_digest(values[0])
+            if text:
+                self._keep(self._change(kind, record, text, values))
+        if record.type == "runtime":
+            self._has_new_settings = False
+
+    def _explain_digest(self, digest: ChangedValue) -> str:
+        """Return why the digest of the settings changed; empty if the values are listed already."""
+        if digest.new is None:
+            return "The configuration file was changed. The sidecar still uses its old settings."
+        if self._has_new_settings:
+            return ""
+        if digest.old is None:
+            return "The configuration file agrees again with the settings in use."
+        return "The settings of the sidecar changed. Their values are not recorded by this version."
+
+    def _remember_setup(self, record: StateChangeRecord) -> None:
+        shared = setup.shared(self._setup)
+        shared = self._known_setups.setdefault(frozenset(shared.items()), shared)
+        place = RecordRef(self._log, record.seq)
+        measured = _Measured(record.ts, place, shared, is_first=not self._is_measured)
+        self._measured.setdefault(self._log.rpartition("-")[0], []).append(measured)
+        self._is_measured = True
+
+    def _add_transition(self, record: StateChangeRecord) -> None:
+        self._end_containment(record.ts)
+        if record.detail.get("to") != "contained":
+            return
+        reason, causes = str(record.detail.get("reason")), record.detail.get("causes")
+        others = [str(code) for code in causes if code != reason] if type(causes) is list else []
+        text = f"The gate was closed: {', '.join(map(reason_text, (reason, *others)))}."
+        self._containment = self._change("containment", record, text)
+
+    def _end_containment(self, until_ms: int | None) -> None:
+        began, self._containment = self._containment, None
+        if began is not None and self._period.overlaps(began.at_ms, until_ms):
+            self._store(msgspec.structs.replace(began, until_ms=until_ms))
+
+    def _add_gap(self, record: StateChangeRecord) -> None:
+        count = sum(counted_denials.denials_in(record).values())
+        first_ms, last_ms = record.detail.get("first_ms"), record.detail.get("last_ms")
+        text = f"The log had no space. The sidecar only counted {counted(count, 'denial')}."
+        change = self._change("gap", record, text)
+        if type(first_ms) is int and type(last_ms) is int:
+            change = msgspec.structs.replace(change, at_ms=first_ms, until_ms=last_ms)
+        if self._period.overlaps(change.at_ms, record.ts):
+            self._store(change)
+
+    def _add_trust(self, record: StateChangeRecord) -> None:
+        version = record.detail.get("version")
+        if type(version) is not int:
+            return
+        first = self._first_adoptions.get(version)
+        if first is None or record.ts < first.at_ms:
+            text = (
+                f"The first sidecar adopted version {version} of the trust document, which is in "
+                "no governance log that was given."
+            )
+            self._first_adoptions[version] = self._change("trust", record, text)
+
+    def _change(
+        self, kind: Kind, record: StateChangeRecord, text: str,
+        values: tuple[ChangedValue, ...] = (),
+    ) -> Change:  # fmt: skip
+        place = RecordRef(self._log, record.seq)
+        return Change(kind=kind, at_ms=record.ts, record=place, text=text, values=values)
+
+    def _keep(self, change: Change) -> None:
+        if change.at_ms in self._period:
+            self._store(change)
+
+    def _store(self, change: Change) -> None:
+        self._counts[change.kind] += 1
+        changes = self._changes.setdefault(change.kind, [])
+        changes.append(change)
+        if len(changes) >= 2 * CHANGES_MAX:
+            changes[:] = _earliest(changes)
+
+    def section(self) -> Section:
+        """Return the changes. Call it once, after the last record."""
+        self._end_containment(None)
+        for change in (*self._trust_changes(), *self._changes_between_instances()):
+            self._keep(change)
+        listed = [change for changes in self._changes.values() for change in _earliest(changes)]
+        return Section(
+            counts=dict(sorted(self._counts.items())),
+            changes=tuple(sorted(listed, key=lambda change: change.at_ms)),
+            left_out=self._counts.total() - len(listed),
+        )
+
+    def _trust_changes(self) -> Iterator[Change]:
+        for version, change in self._first_adoptions.items():
+            if version not in self._trust_documents:
+                yield change
+        for version, adopted in self._trust_documents.items():
+            if version > 1:
+                before = self._trust_documents.get(version - 1)
+                yield Change(
+                    kind="trust", at_ms=adopted.at_ms, record=adopted.record,
+                    text=f"The authority adopted version {version} of the trust document.",
+                    values=trust_changes.differences(before.body, adopted.body) if before else (),
+                )  # fmt: skip
+
+    def _changes_between_instances(self) -> Iterator[Change]:
+        for of_service in self._measured.values():
+            last: _Measured | None = None
+            for measured in sorted(of_service, key=lambda measured: measured.at_ms):
+                if last is not None and measured.is_first:
+                    for kind, values in setup.differences(last.setup, measured.setup):
+                        text = (
+                            f"A new instance began with other {_WHAT[kind]} than the one before "
+                            f"it, {last.record.log}."
+                        )
+                        yield Change(
+                            kind=kind, at_ms=measured.at_ms, record=measured.record, text=text,
+                            values=values,
+                        )  # fmt: skip
+                last = measured
+
+
+def _earliest(changes: list[Change]) -> list[Change]:
+    return sorted(changes, key=lambda change: change.at_ms)[:CHANGES_MAX]

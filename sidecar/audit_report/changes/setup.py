@@ -1,0 +1,72 @@
+"""What a sidecar ran with, as its `start` and `runtime` records say, and how two setups differ."""
+
+from collections.abc import Iterator, Mapping
+
+from sidecar.audit_report.changes.section import ChangedValue, Kind
+from sidecar.audit_report.decisions import running_models
+from sidecar.core.log.record import StateChangeRecord
+
+Setup = Mapping[str, str | None]  # name of a setting or digest -> its value
+
+SETTINGS_DIGEST = "digest of the settings"
+_SETTING, _MODEL = "spec.", "model "
+# Instances on one machine cannot share these settings, so a difference is no change.
+_PER_INSTANCE = frozenset({
+    "spec.state.dir", "spec.audit.dir", "spec.listen.inbound", "spec.listen.status",
+    "spec.listen.upstream", "spec.listen.authz.http", "spec.listen.authz.grpc",
+})  # fmt: skip
+
+
+def after(setup: Setup, record: StateChangeRecord) -> Setup:
+    """Return the setup after a `start` or `runtime` record."""
+    detail = record.detail
+    if record.type == "start":
+        kept = {name: value for name, value in setup.items() if not name.startswith(_SETTING)}
+        settings = detail.get("settings")
+        named = settings.items() if isinstance(settings, dict) else ()
+        return {
+            **kept, "version": _text(detail.get("version")),
+            **{name: _text(value) for name, value in named if name.startswith(_SETTING)},
+        }  # fmt: skip
+    return {
+        **{name: value for name, value in setup.items() if not name.startswith(_MODEL)},
+        "digest of the code": _text(detail.get("code_sha256")),
+        "digest of the image": _text(detail.get("image_digest")),
+        SETTINGS_DIGEST: _text(detail.get("config_sha256")),
+        **{_MODEL + name: digest for name, digest in running_models.models_in(record)},
+    }
+
+
+def shared(setup: Setup) -> Setup:
+    """Return the part of a setup that all instances of a service can have in common."""
+    left_out = _PER_INSTANCE | ({SETTINGS_DIGEST} if has_settings(setup) else frozenset())
+    return {name: value for name, value in setup.items() if name not in left_out}
+
+
+def has_settings(setup: Setup) -> bool:
+    """Return whether the values of the settings are known. Version 0.2 records only a digest."""
+    return any(name.startswith(_SETTING) for name in setup)
+
+
+def differences(old: Setup, new: Setup) -> Iterator[tuple[Kind, tuple[ChangedValue, ...]]]:
+    """Yield the values that differ, by kind. Values that one setup did not record are left out."""
+    is_measured = "digest of the code" in old and "digest of the code" in new
+    by_kind: dict[Kind, list[ChangedValue]] = {}
+    for name in sorted(old.keys() | new.keys()):
+        kind: Kind
+        if name.startswith(_SETTING):
+            kind, is_known = "settings", has_settings(old) and has_settings(new)
+        elif name.startswith(_MODEL):
+            kind, is_known = "model", is_measured
+        else:
+            kind = "settings" if name == SETTINGS_DIGEST else "code"
+            is_known = name in old and name in new
+        if is_known and old.get(name) != new.get(name):
+            value = ChangedValue(name=name, old=old.get(name), new=new.get(name))
+            by_kind.setdefault(kind, []).append(value)
+    for kind, values in by_kind.items():
+        yield kind, tuple(values)
+
+
+def _text(value: object) -> str | None:
+    return None if value is None else str(value)

@@ -1,0 +1,233 @@
+"""Counts the requests of a period for section 3.
+
+The memory does not grow with the number of requests. Clients choose the names of models, so the
+number of rows for them is limited, and names in denied requests can use only a part of the rows.
+"""
+
+from typing import NamedTuple
+
+from msgspec import UNSET
+
+from sidecar.audit.format import counted_denials
+from sidecar.audit_report.decisions import running_models
+from sidecar.audit_report.decisions.running_models import NEVER_MS, Models, RunningModels
+from sidecar.audit_report.decisions.section import Counts, EpochCounts, ModelCounts, Section
+from sidecar.audit_report.decisions.tally import ReasonTally, Tally, add_up
+from sidecar.audit_report.decisions.timeline import DENIED, OBSERVED, PERMITTED, TimelineCounter
+from sidecar.audit_report.period import Period
+from sidecar.audit_report.record_ref import RecordRef
+from sidecar.audit_report.wording import counted
+from sidecar.core.log.record import (
+    MODEL_ANNOTATION,
+    TEST_ANNOTATION,
+    DecisionRecord,
+    EpochRef,
+    OutcomeRecord,
+    Record,
+    StateChangeRecord,
+)
+
+MODEL_ROWS_MAX = 2000
+DENIED_MODEL_ROWS_MAX = 200  # of these, rows that a denied request may begin
+
+NOT_RECORDED = (
+    "Requests to exempt health targets are forwarded without a decision, also during a halt, and "
+    "are in no record.",
+    "Requests that reached the service without passing a gate are in no record.",
+    "The content of requests and responses, query strings and credentials are never recorded.",
+)
+
+
+class _Group(NamedTuple):
+    epoch: EpochRef | None
+    policy: str | None
+    model: str | None
+    running: Models
+    is_rest: bool = False
+
+
+class Collector:
+    """Counts decisions, and each outcome with its decision."""
+
+    def __init__(self, period: Period) -> None:
+        self._since_ms = period.since_ms or 0
+        self._until_ms = NEVER_MS if period.until_ms is None else period.until_ms
+        self._tallies: dict[_Group, Tally] = {}
+        self._denied_rows = 0
+        self._timeline = TimelineCounter()
+        self._measured = RunningModels()
+        self._first_late: RecordRef | None = None
+        self.begin_log("", 0)
+
+    def begin_log(self, name: str, signed_size: int) -> None:
+        """Begin the next log, of which a checkpoint covers the first `signed_size` records."""
+        self._log, self._signed_size = name, signed_size
+        self._open: dict[str, Tally] = {}
+        # For each tally that this log adds to: its verified requests before this log.
+        self._verified_before: dict[Tally, int] = {}
+        self._use_models((), 0)
+
+    def end_log(self, *, is_verified: bool) -> None:
+        """End a log. If it did not verify, none of its requests counts as verified."""
+        if not is_verified:
+            for tally, verified in self._verified_before.items():
+                tally.not_verified = tally.requests - verified
+
+    def add(self, record: Record) -> None:
+        """Count the next record of the log."""
+        if isinstance(record, DecisionRecord):
+            if self._since_ms <= record.ts < self._until_ms:
+                self._add_decision(record)
+        elif isinstance(record, OutcomeRecord):
+            if (tally := self._open.pop(record.decision_id, None)) is not None:
+                self._add_outcome(record, tally)
+        elif record.type == "runtime":
+            models = running_models.models_in(record)
+            self._measured.add(self._log, record.ts, models)
+            self._use_models(models, NEVER_MS)
+        elif record.type == "start":
+            self._open.clear()
+            self._use_models((), 0)
+        elif self._since_ms <= record.ts < self._until_ms:
+            self._add_counted_denials(record)
+
+    def _use_models(self, models: Models, until_ms: int) -> None:
+        self._running, self._running_until_ms = models, until_ms
+        self._recent: dict[tuple[EpochRef | None, str | None, str | None], Tally] = {}
+
+    def _add_decision(self, record: DecisionRecord) -> None:
+        wall_ms, annotations = record.ts, record.annotations
+        if wall_ms >= self._running_until_ms:
+            self._use_models(*self._measured.of_worker(self._log, wall_ms))
+        model = None if annotations is UNSET else annotations.get(MODEL_ANNOTATION)
+        tally = self._recent.get((record.epoch, record.policy_sha, model))
+        if tally is None:
+            tally = self._tally_of(record, model)
+        tally.requests += 1
+        if wall_ms > tally.last_ms:
+            tally.last_ms = wall_ms
+        elif wall_ms < tally.first_ms:
+            tally.first_ms, tally.first = wall_ms, RecordRef(self._log, record.seq)
+        if record.subject_h is None:
+            tally.without_subject += 1
+        if record.seq >= self._signed_size:
+            tally.not_verified += 1
+        if annotations is not UNSET and TEST_ANNOTATION in annotations:
+            tally.test_requests += 1
+        bucket = self._timeline.bucket(wall_ms)
+        if record.decision == "deny":
+            bucket[DENIED] += 1
+            self._count_reason(tally.denied, record.reason or "none", record)
+            return
+        bucket[PERMITTED] += 1
+        tally.permitted += 1
+        self._open[record.decision_id] = tally
+        if record.reason is not None:
+            bucket[OBSERVED] += 1
+            self._count_reason(tally.observed, record.reason, record)
+
+    def _add_outcome(self, record: OutcomeRecord, tally: Tally) -> None:
+        tally.outcomes[record.outcome] += 1
+        if record.sent:
+            tally.sent += 1
+            tally.delegated += record.is_delegated
+        if record.outcome == "late" and self._first_late is None:
+            self._first_late = RecordRef(self._log, record.seq)
+
+    def _add_counted_denials(self, record: StateChangeRecord) -> None:
+        for code, count in counted_denials.denials_in(record).items():
+            tally = self._tally(_Group(None, None, None, ()), record)
+            tally.requests += count
+            tally.only_counted += count
+            tally.not_verified += count if record.seq >= self._signed_size else 0
+            tally.first_ms = min(tally.first_ms, record.ts)
+            tally.last_ms = max(tally.last_ms, record.ts)
+            self._count_reason(tally.denied, code, record, count)
+            self._timeline.bucket(record.ts)[DENIED] += count
+
+    def _count_reason(
+        self, by_code: dict[str, ReasonTally], code: str, record: Record, count: int = 1
+    ) -> None:
+        tally = by_code.get(code)
+        if tally is None:
+            tally = by_code[code] = ReasonTally(record.ts, RecordRef(self._log, record.seq))
+        elif record.ts < tally.first_ms:
+            tally.first_ms, tally.first = record.ts, RecordRef(self._log, record.seq)
+        tally.count += count
+
+    def _tally_of(self, record: DecisionRecord, model: str | None) -> Tally:
+        group = _Group(record.epoch, record.policy_sha, model, self._running)
+        if model is not None and group not in self._tallies:
+            is_denied = record.decision == "deny"
+            if len(self._tallies) >= MODEL_ROWS_MAX or (
+                is_denied and self._denied_rows >= DENIED_MODEL_ROWS_MAX
+            ):
+                return self._tally(group._replace(model=None, is_rest=True), record)
+            self._denied_rows += is_denied
+        tally = self._recent[group[:3]] = self._tally(group, record)
+        return tally
+
+    def _tally(self, group: _Group, record: Record) -> Tally:
+        tally = self._tallies.get(group)
+        if tally is None:
+            first = RecordRef(self._log, record.seq)
+            tally = self._tallies[group] = Tally(first, record.ts, record.ts)
+        self._verified_before.setdefault(tally, tally.requests - tally.not_verified)
+        return tally
+
+    def section(self, notes: tuple[str, ...] = ()) -> Section:
+        """Return the counts. `notes` are further sentences about what they do not contain."""
+        total = add_up(list(self._tallies.values()))
+        by_epoch: dict[EpochRef | None, list[Tally]] = {}
+        for group, tally in self._tallies.items():
+            by_epoch.setdefault(group.epoch, []).append(tally)
+        epochs = sorted(
+            (_epoch_counts(epoch, tallies) for epoch, tallies in by_epoch.items()),
+            key=lambda counts: (counts.epoch or 0, counts.first_ms),
+        )
+        models = sorted(
+            (_model_counts(group, tally) for group, tally in self._tallies.items()),
+            key=lambda row: (row.epoch or 0, row.is_rest, row.requested_model or ""),
+        )
+        return Section(
+            total=total, epochs=tuple(epochs), models=tuple(models),
+            timeline=self._timeline.timeline(), first_late=self._first_late,
+            not_recorded=(*notes, *self._unknown(total), *NOT_RECORDED),
+        )  # fmt: skip
+
+    def _unknown(self, total: Counts) -> list[str]:
+        """Return sentences about what the records of these requests do not say."""
+        without_model = sum(
+            tally.requests
+            for group, tally in self._tallies.items()
+            if group.model is None and not group.is_rest
+        )
+        sentences = {
+            "No requested model is recorded for {}. A sidecar records it only if its policy reads "
+            "the model, and versions before 0.3.0 never do.": without_model,
+            "No subject is recorded for {}, so a search for a person cannot find them. The policy "
+            "sets no audit.subject, or the header was missing or repeated.": total.without_subject,
+            "Only the reason is recorded for the denial of {}, because a log had no space. They "
+            "are listed without an epoch.": total.only_counted,
+            "No outcome is recorded for {} with a permit. They were still running, or their "
+            "process ended first; the service may have received them.": total.without_outcome,
+        }
+        return [text.format(counted(count, "request")) for text, count in sentences.items() if count]
+
+
+def _epoch_counts(epoch: EpochRef | None, tallies: list[Tally]) -> EpochCounts:
+    return EpochCounts(
+        epoch=None if epoch is None else epoch.seq, sha256=None if epoch is None else epoch.sha,
+        first_ms=min(tally.first_ms for tally in tallies),
+        last_ms=max(tally.last_ms for tally in tallies), counts=add_up(tallies),
+    )  # fmt: skip
+
+
+def _model_counts(group: _Group, tally: Tally) -> ModelCounts:
+    return ModelCounts(
+        requested_model=group.model, epoch=None if group.epoch is None else group.epoch.seq,
+        policy_sha256=group.policy, running_models=dict(group.running), permitted=tally.permitted,
+        observed=sum(reason.count for reason in tally.observed.values()),
+        denied=tally.requests - tally.permitted, sent=tally.sent, first=tally.first,
+        is_rest=group.is_rest,
+    )  # fmt: skip

@@ -1,0 +1,45 @@
+"""Remembers which model files each sidecar had measured at which time.
+
+A sidecar with several workers records its measurements in the log of its main process, and its
+decisions in the logs of the workers. The main log must therefore be read first.
+"""
+
+import bisect
+import re
+
+from sidecar.core.log.record import StateChangeRecord
+
+Models = tuple[tuple[str, str], ...]  # names and digests, sorted
+
+NEVER_MS = 2**63
+_WORKER_SUFFIX = re.compile(r"-worker-[0-9]+\Z")
+
+
+def main_log(name: str) -> str:
+    """Return the name of the main log of the sidecar that writes a log."""
+    return _WORKER_SUFFIX.sub("", name)
+
+
+def models_in(record: StateChangeRecord) -> Models:
+    """Return the models of a `runtime` record. A file that could not be read has no digest."""
+    models = record.detail.get("models")
+    pairs = models.items() if isinstance(models, dict) else ()
+    return tuple(sorted((name, digest) for name, digest in pairs if isinstance(digest, str)))
+
+
+class RunningModels:
+    """The measurements of all logs that were read so far."""
+
+    def __init__(self) -> None:
+        self._measured: dict[str, list[tuple[int, Models]]] = {}
+
+    def add(self, log: str, wall_ms: int, models: Models) -> None:
+        """Remember a measurement."""
+        bisect.insort(self._measured.setdefault(log, []), (wall_ms, models))
+
+    def of_worker(self, log: str, wall_ms: int) -> tuple[Models, int]:
+        """Return the models of a worker at a time, and the time of the next measurement."""
+        measured = self._measured.get(main_log(log), []) if main_log(log) != log else []
+        after = bisect.bisect_right(measured, wall_ms, key=lambda measurement: measurement[0])
+        until_ms = measured[after][0] if after < len(measured) else NEVER_MS
+        return (measured[after - 1][1] if after else ()), until_ms
