@@ -1,0 +1,1 @@
+"""What an authority leaves for auditors, and how it is read and verified."""

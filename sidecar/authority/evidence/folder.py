@@ -1,0 +1,151 @@
+"""Read the public content of an authority's state folder, of a backup of it, or of an export.
+
+    governance/, governance-*/   governance logs, as journals or as tiles
+    instances/DAY.json           the lists of instances
+    signed/DIGEST.json           envelopes of trust documents, epochs and orders
+    blobs/DIGEST                 policies, routes, profiles and the service index
+
+A state folder also has envelopes and blobs in `history/`, `kept/` and `authority.json`. An export
+has only the four places above. Nothing is verified here except digests. All methods block.
+"""
+
+import re
+import shutil
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+
+from sidecar.authority import state_file
+from sidecar.authority.instances import day_list
+from sidecar.core import canonical, envelope
+from sidecar.core.issuer import state
+from sidecar.core.objects import epoch
+from sidecar.core.reason import ProtocolError
+
+LOG = "governance"
+ASIDE = f"{LOG}-aside-"
+SIGNED = "signed"
+BLOBS = "blobs"
+HISTORY = "history"
+KEPT = "kept"
+ENVELOPE_MAX_BYTES = 4 * epoch.MAX_BYTES
+
+_CHECKPOINT = "checkpoint"
+_BLOB_NAME = re.compile(r"(?:[0-9]+-blob-)?([0-9a-f]{64})")
+_LOG_NAME = re.compile(rf"{LOG}(-[0-9a-z-]+)?")
+
+
+def payload_digest(raw: bytes) -> str | None:
+    """Return the digest of the signed bytes in an envelope, or None if it is no envelope."""
+    try:
+        return canonical.digest(envelope.parse(raw, epoch.MAX_BYTES).unverified_payload)
+    except ProtocolError:
+        return None
+
+
+def envelope_path(folder: Path, sha256: str) -> Path:
+    """Return where a governance folder keeps the envelope with this digest."""
+    return folder / SIGNED / f"{sha256}.json"
+
+
+class GovernanceFolder:
+    """The public files of one authority. The authority may be running.
+
+    Args:
+        path: A state folder, a backup of one, or the output of `epochgate governance export`.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the folder contains nothing that an authority has written."""
+        return not (self.logs() or self.instance_lists() or any(self.envelopes()))
+
+    def logs(self) -> list[Path]:
+        """Return the folders of the governance logs: the current one, then earlier ones."""
+        return sorted(
+            path
+            for path in self.path.glob(f"{LOG}*")
+            if _LOG_NAME.fullmatch(path.name) and (path / _CHECKPOINT).is_file()
+        )
+
+    def instance_lists(self) -> list[Path]:
+        """Return the files with the lists of instances, the oldest first."""
+        return day_list.find(self.path / day_list.FOLDER)
+
+    def envelopes(self) -> Iterator[bytes]:
+        """Yield the unverified envelopes of trust documents, epochs and orders, some repeatedly."""
+        for pattern in (f"{SIGNED}/*.json", f"{HISTORY}/*-epoch-*", f"{KEPT}/*-epoch-*"):
+            files = sorted(self.path.glob(pattern))
+            yield from filter(None, (_read(file, ENVELOPE_MAX_BYTES) for file in files))
+        raw = _read(self.path / state_file.FILE, state.MAX_BYTES) or b""
+        with suppress(ProtocolError):
+            stored = canonical.load(raw[state.DIGEST_LINE :], state.State, state.MAX_BYTES)
+            current = "" if stored.epoch is None else stored.epoch.envelope
+            yield from (text.encode() for text in (*stored.trusts, current, *stored.halts) if text)
+
+    def blob(self, sha256: str) -> bytes | None:
+        """Return the policy, routes or other blob with this digest, or None if it is not intact."""
+        for file in self._blob_files.get(sha256, ()):
+            raw = _read(file, epoch.BLOB_MAX_BYTES)
+            if raw is not None and canonical.digest(raw) == sha256:
+                return raw
+        return None
+
+    def copy(self, to: Path, blobs: Iterable[str] | None = None) -> None:
+        """Copy the public files, and never a key, to a new folder.
+
+        Args:
+            to: The folder, which is created.
+            blobs: Digests of the blobs to copy; None copies all. Missing ones are left out.
+
+        Raises:
+            OSError: a file cannot be read or written.
+        """
+        to.mkdir(parents=True, exist_ok=True)
+        # The logs come first, so that the copy has the envelopes of all that they name.
+        for log in self.logs():
+            files = (*log.glob("log.vkey"), *log.glob("*.jsonl"), *log.glob("tile/**/*"))
+            self._copy_files([log / _CHECKPOINT, *files], to)
+        # The newest comes first, so that each list is as new as the digest that names it.
+        self._copy_files(reversed(self.instance_lists()), to)
+        for raw in self.envelopes():
+            if (sha256 := payload_digest(raw)) is not None:
+                _write_longest(envelope_path(to, sha256), raw)
+        for sha256 in self._blob_files if blobs is None else blobs:
+            if (content := self.blob(sha256)) is not None:
+                _write_longest(to / BLOBS / sha256, content)
+
+    @cached_property
+    def _blob_files(self) -> dict[str, list[Path]]:
+        found: dict[str, list[Path]] = {}
+        for file in (one for name in (BLOBS, HISTORY, KEPT) for one in self.path.glob(f"{name}/*")):
+            if match := _BLOB_NAME.fullmatch(file.name):
+                found.setdefault(match[1], []).append(file)
+        return found
+
+    def _copy_files(self, files: Iterable[Path], to: Path) -> None:
+        inside = self.path.resolve()
+        for file in files:
+            # A link could lead to a key.
+            if file.is_file() and file.resolve() == inside / file.relative_to(self.path):
+                target = to / file.relative_to(self.path)
+                target.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(file, target)
+
+
+def _read(file: Path, max_bytes: int) -> bytes | None:
+    try:
+        return file.read_bytes() if file.is_file() and file.stat().st_size <= max_bytes else None
+    except FileNotFoundError:  # a running authority has moved it
+        return None
+
+
+def _write_longest(file: Path, content: bytes) -> None:
+    # Of two envelopes with the same signed bytes, the longer one has more signatures.
+    if not file.exists() or file.stat().st_size < len(content):
+        file.parent.mkdir(exist_ok=True)
+        file.write_bytes(content)
