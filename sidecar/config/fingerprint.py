@@ -15,17 +15,24 @@ that were added after the first release count only if they differ from their def
 default has changed count with their first default.
 """
 
+import re
 from collections.abc import Iterable
 
+from sidecar import escape
 from sidecar.config.read import Setting
 from sidecar.config.sources import trust_defaults
 from sidecar.core import canonical
+from sidecar.core.canonical import Json
 
+RECORDED_MAX_BYTES = 40_000  # of all settings in one audit record
+VALUE_MAX = 512  # characters of one setting in an audit record
+_URL_WITH_PATH = re.compile(r"(https?://[^/]*)/(.+)", re.IGNORECASE)
 LEFT_OUT = frozenset({"spec.integrity.imageDigest"})
 
 # Settings that were added after the first release, with their defaults.
 ADDED = {
     "spec.audit.clientAddress": "false",
+    "spec.audit.requestedModel": "true",
     "spec.limits.bodyFiles": "1GiB",
     "spec.listen.forwardedFor": "leave",
     "spec.listen.halfClose": "false",
@@ -50,6 +57,32 @@ def digest(settings: Iterable[Setting]) -> str:
         and item.origin != trust_defaults.ORIGIN
     }
     return canonical.digest(canonical.encode(values))
+
+
+def recorded(settings: Iterable[Setting]) -> dict[str, Json]:
+    """Return the fields with which the `start` record of an audit log names the settings.
+
+    The path in the URL of a sink can be a secret, so a short digest replaces it. If the settings do
+    not fit into a record, the field `settings_left_out` counts the missing ones.
+    """
+    values: dict[str, Json] = {}
+    room, left_out = RECORDED_MAX_BYTES, 0
+    for item in settings:
+        text = escape.ascii_text(item.value)
+        if item.path.startswith("spec.audit.sinks") and (url := _URL_WITH_PATH.fullmatch(text)):
+            text = f"{url[1]}/(path {_short_digest(url[2])})"
+        if len(text) > VALUE_MAX:
+            text = f"{text[:VALUE_MAX]}... ({_short_digest(text)})"
+        room -= len(canonical.encode({item.path: text}))
+        if room >= 0:
+            values[item.path] = text
+        else:
+            left_out += 1
+    return {"settings": values, **({"settings_left_out": left_out} if left_out else {})}
+
+
+def _short_digest(text: str) -> str:
+    return canonical.digest(text.encode())[:8]
 
 
 def _first_default(item: Setting) -> str:

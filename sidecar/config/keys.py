@@ -255,8 +255,9 @@ SIDECAR_FIELDS: tuple[Field, ...] = (
         Unit.FILE,
         "File with a key of 64 hex digits. Audit records contain digests instead of the names of "
         "callers and tenants. The sidecar calculates these digests with this key. Use the same "
-        "key in all pods whose records you search together. Default: a key generated in "
-        "`state.dir`.",
+        "key in all pods whose records you search together. Default: "
+        "`/etc/epochgate/credentials/digest-key` if this file exists, as in the pods of the Helm "
+        "chart, or else a key generated in `state.dir`.",
     ),
     _number(sections.Audit, "audit.diskBudget", Unit.SIZE, 0, 1024 * 1024 * _GIB),
     Field(
@@ -264,6 +265,12 @@ SIDECAR_FIELDS: tuple[Field, ...] = (
         Unit.FLAG,
         "Whether audit records contain the address of the client.",
         default=False,
+    ),
+    Field(
+        "audit.requestedModel",
+        Unit.FLAG,
+        "Whether audit records contain the model that a request asks for, if the sidecar knows it.",
+        default=True,
     ),
     Field(
         "audit.sinks",

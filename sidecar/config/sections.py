@@ -196,8 +196,8 @@ class Audit:
         witnesses: Witnesses that are asked to cosign checkpoints. The trust document says whose
             cosignatures count.
         digest_key_file: Key for the digests that replace subjects and tenants in records: 64 hex
-            digits, the same in all pods whose records are searched together. None: a key that is
-            generated in `state.dir`.
+            digits, the same in all pods whose records are searched together. None: the key in the
+            credentials of a pod, or else one that is generated in `state.dir`.
         disk_budget_bytes: Maximum disk space of each audit log. From 75 %, the sidecar deletes the
             oldest records that its sinks have confirmed, unless `audit.retention` is 0. It logs a
             warning at 80 % and denies requests at 100 % (`EG708`). 0 means no limit.
@@ -205,6 +205,7 @@ class Audit:
             the log. 0 keeps all records, even at `audit.diskBudget`.
         sinks: Systems to which the log is copied.
         client_address: Whether records contain the address of the client.
+        requested_model: Whether records contain the model that a request asks for.
     """
 
     dir: Path
@@ -218,6 +219,7 @@ class Audit:
     retention_ms: int = 0
     sinks: tuple[Sink, ...] = ()
     client_address: bool = False
+    requested_model: bool = True
 
 
 @dataclass(frozen=True, slots=True)

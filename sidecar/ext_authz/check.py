@@ -35,7 +35,8 @@ from sidecar.ext_authz import answer, original_request
 from sidecar.ext_authz.answer import Answer
 from sidecar.ext_authz.original_request import PARTIAL_BODY, Source, UnclearRequestError
 from sidecar.proxy.context import RECORDED_OUTCOMES, Outcome, ProxyContext
-from sidecar.proxy.http1 import client_address
+from sidecar.proxy.http1 import client_address, request_mark
+from sidecar.proxy.http1.header_names import TEST_HEADER
 from sidecar.proxy.http1.request_parser import BODILESS, ParsedRequest
 from sidecar.proxy.lingering_close import TRACEPARENT_BYTES
 
@@ -72,8 +73,8 @@ class Check:
 
     __slots__ = (
         "_body_bytes", "_context", "_decision", "_decision_id", "_has_ended", "_is_durable",
-        "_is_sent", "_partial_marks", "_refusal", "_request", "_scanner", "_started_ns",
-        "_withdrawn", "source",
+        "_is_sent", "_partial_marks", "_refusal", "_refused_marks", "_request", "_scanner",
+        "_started_ns", "_withdrawn", "source",
     )  # fmt: skip
 
     def __init__(self, context: ProxyContext, source: Source) -> None:
@@ -85,6 +86,7 @@ class Check:
         self._scanner: model_in_body.ModelScanner | None = None
         self._body_bytes = 0
         self._refusal: Denial | None = None
+        self._refused_marks: request_mark.Annotations = ()  # of a head that could not be parsed
         self._decision: Decision | None = None
         self._decision_id: str | None = None
         self._withdrawn: Denial | None = None  # answered instead of a recorded permit
@@ -114,14 +116,20 @@ class Check:
             ProtocolError: The request is refused.
         """
         context = self._context
-        self._request = request = original_request.parse(context, method, target, headers)
+        try:
+            self._request = request = original_request.parse(context, method, target, headers)
+        except ProtocolError:
+            marks = [value for name, value in headers if name == TEST_HEADER]
+            self._refused_marks = request_mark.annotations(marks[0].strip()) if marks else ()
+            raise
         head = request.head
         if client:
             head.annotations += ((client_address.ANNOTATION, client),)
         if context.records_traceparent and request.trace is not None:
             value = next(value for name, value in headers if name == b"traceparent").strip()
             head.annotations += (("traceparent", value[:TRACEPARENT_BYTES].decode()),)
-        foreign = answer.foreign_names(head)
+        # The mark of a test claims nothing about the gate, so the service may see it.
+        foreign = [name for name in answer.foreign_names(head) if name != TEST_HEADER]
         if len(foreign) > (0 if self.source is Source.FORWARDED else FOREIGN_NAMES_MAX):
             raise UnclearRequestError(
                 "the request has x-epochgate-* headers that the proxy would pass on to the service"
@@ -185,7 +193,7 @@ class Check:
         context, request = self._context, self._request
         now = context.clock()
         head = RequestHead(b"", b"", b"", ()) if request is None else request.head
-        head.annotations += ((AUTHZ_ANNOTATION, self.source.value),)
+        head.annotations += ((AUTHZ_ANNOTATION, self.source.value), *self._refused_marks)
         decision = self._refusal or self._ask_gate(now)
         if not isinstance(decision, Exempt):
             trace = None if request is None else request.trace

@@ -329,7 +329,7 @@ class DownstreamConnection(LingeringClose):
             self._run_guarded(self._exchange.on_malformed_request, reason)
         elif not self._ending:
             self._context.observer.on_malformed_request(reason)
-            self._run_guarded(self._deny, reason)
+            self._run_guarded(lambda why: self._deny(why, self.buffer), reason)
 
     def _on_internal_error(self) -> None:
         # The state of the exchange is unknown, so this connection forwards nothing more.

@@ -25,6 +25,7 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.proxy import mirror
 from sidecar.proxy.connection_limit import Admission
 from sidecar.proxy.context import Outcome, ProxyContext
+from sidecar.proxy.http1 import request_mark
 from sidecar.proxy.http1.request_parser import ParsedRequest
 from sidecar.proxy.min_data_rate import MinDataRate
 
@@ -149,12 +150,12 @@ class LingeringClose(asyncio.Protocol):
             self._ending = True
             self._transport.abort()
 
-    def _deny(self, reason: Reason) -> None:
+    def _deny(self, reason: Reason, received: bytes = b"") -> None:
         """Reply without an exchange: to a malformed request head, or to one connection too many."""
         context = self._context
         now = context.clock()
         denial = Denial(reason, context.gate.snapshot)
-        head = mirror.UNPARSED_HEAD if context.inbound.is_mirror else None
+        head = request_mark.refused_head(received, mirror.MARK if context.inbound.is_mirror else ())
         decision_id = context.recorder.record_decision(denial, head, None, now)
         reply = context.encode_local_reply(denial, decision_id, now, None, keep=False)
         self._transport.write(reply)

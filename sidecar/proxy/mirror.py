@@ -13,12 +13,10 @@ import re
 from sidecar.core.decision.gate import Decision, Denial, Exempt
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.reason import Reason
-from sidecar.core.request.head import RequestHead
 from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser
 
 ANNOTATION = "mirror"
-_MARK = ((ANNOTATION, "true"),)
-UNPARSED_HEAD = RequestHead(b"", b"", b"", (), annotations=_MARK)  # for the record of a refusal
+MARK = ((ANNOTATION, "true"),)
 
 # The suffix stands before the port. Old releases of Envoy put it after the port.
 _SHADOW_HOST = re.compile(rb"(\r\n(?i:host):[ \t]*+[^\s]+)-shadow(?=(?::[0-9]{1,5})?[ \t]*+\r\n)")
@@ -32,7 +30,7 @@ class MirrorParser(RequestParser):
     def parse(self, data: bytes) -> ParsedRequest:
         """Parse one complete head, without the suffix `-shadow` of its host."""
         request = super().parse(_SHADOW_HOST.sub(rb"\1", data, count=1))
-        request.head.annotations = _MARK
+        request.head.annotations += MARK
         return request
 
 

@@ -1,12 +1,14 @@
 """Returns what the record of a decision contains beside its fixed fields.
 
-The policy supplies annotations and the name of the clause that denied the request. The client's
-address and the `traceparent` are annotations too, because readers of the first release refuse
-records with unknown fields.
+The policy supplies annotations and the name of the clause that denied the request. The requested
+model, the mark of a test, the client's address and the `traceparent` are annotations too, because
+readers of the first release refuse records with unknown fields. An annotation of the policy never
+replaces one of these.
 """
 
 from msgspec import UNSET, UnsetType
 
+from sidecar.core.log.record import MODEL_ANNOTATION
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.policy import PolicyVerdict
 
@@ -14,15 +16,21 @@ PolicyFields = tuple[dict[str, str] | UnsetType, str | UnsetType]  # annotations
 NO_POLICY_FIELDS: PolicyFields = (UNSET, UNSET)
 
 
-def policy_fields(verdict: PolicyVerdict | None, head: RequestHead | None) -> PolicyFields:
+def policy_fields(
+    verdict: PolicyVerdict | None, head: RequestHead | None, model: str = ""
+) -> PolicyFields:
     """Return the annotations and the clause name to record for a request.
 
     Args:
         verdict: Result of a policy with expressions, or None.
         head: The request head, or None if the request could not be parsed.
+        model: The requested model as it is recorded, or an empty string.
     """
     annotations = {} if verdict is None or verdict.annotations is None else verdict.annotations
-    if head is not None and head.annotations:
-        annotations = dict(sorted((dict(head.annotations) | annotations).items()))
+    own = () if head is None else head.annotations
+    if model:
+        own += ((MODEL_ANNOTATION, model),)
+    if own:
+        annotations = dict(sorted((annotations | dict(own)).items()))
     clause = None if verdict is None else verdict.clause
     return annotations or UNSET, UNSET if clause is None else clause.name

@@ -31,6 +31,8 @@ from typing import NamedTuple, TypeVar
 from sidecar import atomic_file
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart, SegmentBoundary
+from sidecar.audit.subjects import pruned_keys
+from sidecar.audit.subjects.key_check import EARLIER_KEYS_FIELD
 from sidecar.audit.write.early_prune import Cause, EarlyPruning
 from sidecar.core import canonical
 from sidecar.core.canonical import Json
@@ -123,6 +125,7 @@ class Pruner:
         signed_time_ms: Returns a recent time that the authority signed, ms since 1970, or None.
         write_record: Appends a `prune` record; returns its index, or None on failure.
         on_result: Called with the new start after pruning, or with the error that ended it.
+        boot: Boot ID of this process, whose `write_record` adds the ID of its own digest key.
         early: Says which younger records may be removed; None if there are never any.
 
     Attributes:
@@ -141,9 +144,11 @@ class Pruner:
         signed_time_ms: Callable[[], int | None],
         write_record: Callable[[Mapping[str, Json]], int | None],
         on_result: Callable[[LogStart | Exception], None],
+        boot: str = "",
         early: EarlyPruning | None = None,
     ) -> None:
         self._folder = folder
+        self._boot = boot
         self.log_start = start
         self._boundaries = boundaries
         self._retention_ms = retention_ms
@@ -202,9 +207,19 @@ class Pruner:
         if plan is None or plan.boundary.size <= self.log_start.pruned:
             return
         detail = log_start.describe_prune(plan.boundary, boundaries[0].segment, plan.before_ms)
+        if earlier := await _in_thread(lambda: self._earlier_keys(boundaries, plan.boundary)):
+            detail[EARLIER_KEYS_FIELD] = earlier
         index = self._write_record({**detail, "cause": plan.cause})
         if index is not None:
             self._announced_start, self.cause = LogStart(plan.boundary, index), plan.cause
+
+    def _earlier_keys(
+        self, boundaries: Sequence[SegmentBoundary], start: SegmentBoundary
+    ) -> dict[str, str]:
+        """Return the digest key ID of an earlier process whose newer records stay in the log."""
+        boot = _last_record(self._folder, boundaries[boundaries.index(start) - 1], start).boot
+        removed = range(boundaries[0].segment, start.segment)
+        return {} if boot == self._boot else pruned_keys.find(self._folder, removed, boot)
 
     async def _plan_by_age(self, boundaries: Sequence[SegmentBoundary]) -> _Plan | None:
         now_ms = self._signed_time_ms()

@@ -8,10 +8,10 @@ This is the only part of the audit log on the hot path.
 * While the disk is full, nothing is permitted. The outcomes of earlier permits wait in memory, in
   their order in the log, and are written once there is room.
 * While the log has no space, denials are only counted, and their clients get no decision ID.
-* The query, bodies and headers are never recorded. Exceptions are the trace ID and the headers that
-  the signed policy lists or turns into annotations. A path is truncated, and its non-ASCII bytes
-  are written as `\xNN`, so that a record cannot send control sequences to a terminal. Subject and
-  tenant are recorded as keyed digests.
+* The query, bodies and headers are never recorded, except the trace ID, the requested model, and the
+  headers that the signed policy lists or turns into annotations. A path is truncated, and its
+  non-ASCII bytes are written as `\xNN`, so that a record cannot send control sequences to a
+  terminal. Subject and tenant are recorded as keyed digests.
 * Each permit gets exactly one outcome, when its exchange has ended.
 * Fields that stay the same from request to request are computed once per snapshot.
 """
@@ -23,7 +23,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from sidecar.audit.format import counted_denials
-from sidecar.audit.write.annotations import NO_POLICY_FIELDS, policy_fields
+from sidecar.audit.write.annotations import NO_POLICY_FIELDS, PolicyFields, policy_fields
 from sidecar.audit.write.holds import DISK_FULL, UNWRITABLE, lacks_space
 from sidecar.audit.write.journal import Journal
 from sidecar.core import canonical
@@ -44,8 +44,10 @@ from sidecar.core.log.record import (
     StateType,
 )
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request import requested_model
 from sidecar.core.request.head import RequestHead, single_value
 from sidecar.core.rules import audit_policy, effective_limits
+from sidecar.core.rules.policy import PolicyVerdict
 from sidecar.core.rules.routes import Route
 
 METHOD_MAX_BYTES = 32
@@ -57,6 +59,7 @@ NO_REQUEST_FIELDS: RequestFields = (UNSET, None, UNSET)
 
 _encode = msgspec.json.Encoder().encode
 _path_max = record.PATH_MAX_BYTES
+_MODEL_PATHS = requested_model.MODEL_PATHS
 
 
 class Recorder:
@@ -69,6 +72,7 @@ class Recorder:
         place_hold: Places a hold at the gate.
         call_soon: Calls a function at the end of the event loop's current iteration.
         digest_key: Key of the digests of subjects and tenants.
+        records_model: Whether decisions name the requested model.
 
     Attributes:
         denials: Counts the denials while the log has no space.
@@ -80,7 +84,7 @@ class Recorder:
     __slots__ = (
         "_beat", "_boot", "_call_soon", "_digest_key", "_epoch", "_instance", "_is_write_scheduled",
         "_journal", "_lacks_space", "_place_hold", "_policy_sha", "_reads_parents", "_receipts",
-        "_recording", "_rollout", "_snapshot", "_trust", "denials",
+        "_recording", "_records_model", "_rollout", "_snapshot", "_trust", "denials",
     )  # fmt: skip
 
     def __init__(
@@ -91,9 +95,10 @@ class Recorder:
         place_hold: Callable[[Hold], None],
         call_soon: Callable[[Callable[[], None]], object],
         digest_key: bytes,
+        *,
+        records_model: bool = True,
     ) -> None:
-        self._journal = journal
-        self._digest_key = digest_key
+        self._journal, self._digest_key, self._records_model = journal, digest_key, records_model
         # decision ID -> leaf hash, until the receipt is sent or the exchange ends
         self._receipts: dict[str, bytes] = {}
         self._boot = boot_id
@@ -137,10 +142,7 @@ class Recorder:
         headers, subject, tenant = (
             self._request_fields(head) if recording.records_headers and head else NO_REQUEST_FIELDS
         )
-        is_plain = decision.verdict is None and not (head and head.annotations)
-        annotations, clause = (
-            NO_POLICY_FIELDS if is_plain else policy_fields(decision.verdict, head)
-        )
+        annotations, clause = self._annotations(decision.verdict, head)
         line = _encode(
             DecisionRecord(
                 annotations=annotations, beat=self._beat, boot=self._boot, clause=clause,
@@ -166,6 +168,17 @@ class Recorder:
             return decision_id
         self._handle_unwritten(decision_id, line, denied=route is None)
         return None
+
+    def _annotations(self, verdict: PolicyVerdict | None, head: RequestHead | None) -> PolicyFields:
+        model, header = "", self._snapshot.routes.model_header
+        if (
+            head
+            and self._records_model
+            and (head.model or header or head.path.startswith(_MODEL_PATHS))
+        ):
+            model = requested_model.find(head, header, reads_path=self._recording.paths)
+        is_plain = verdict is None and not model and not (head and head.annotations)
+        return NO_POLICY_FIELDS if is_plain else policy_fields(verdict, head, model)
 
     def _handle_unwritten(self, decision_id: str, line: bytes, *, denied: bool) -> None:
         """Close the gate. A permit without a record is not valid; a denial waits for room."""

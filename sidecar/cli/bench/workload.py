@@ -40,6 +40,7 @@ class Workload:
         """
         trace = (BENCH_TRACE_PREFIX + fresh_bytes(16).hex())[:_TRACE_DIGITS]
         headers = {**self.headers, "traceparent": f"00-{trace}-{fresh_bytes(8).hex()}-00"}
+        headers.setdefault("x-epochgate-test", "bench")  # the audit log shows it as a test
         headers.setdefault("accept-encoding", "identity")  # compression can hold events back
         if self.body is None or isinstance(self.body, bytes):
             return headers, self.body

@@ -16,6 +16,7 @@ _DENIED = ("denied", "late", "upstream-error")
 _FORWARDED = ("ok", "cut", "client-gone")
 _PEER, _AUTHORITY, _SINK = "failing-peer.", "silent-authority.", "late-sink."
 _AUTHORITY_CLOCK = "wrong-clock."
+_SHARED_DIGEST_KEY, _OWN_DIGEST_KEY = "digest-key.", "own-digest-key."
 _NOT_IN_NAMES = re.compile(r"[^a-z0-9._-]")
 _NAME_MAX = 63
 
@@ -129,6 +130,21 @@ def decode(counters: Mapping[str, int]) -> GateFigures:
 def has_follower(counters: Mapping[str, int]) -> bool:
     """Return whether the sidecar of a report can get a lease at all."""
     return not counters.get("no-follower")
+
+
+def encode_digest_key(key_id: str, *, is_own: bool) -> dict[str, int]:
+    """Return the counter that names the digest key; `is_own` if the sidecar created it itself."""
+    return _flags(_OWN_DIGEST_KEY if is_own else _SHARED_DIGEST_KEY, [key_id])
+
+
+def shared_digest_key(counters: Mapping[str, int]) -> str | None:
+    """Return the ID of the digest key that a sidecar was given, or None if it reports none."""
+    return next(iter(_names(_SHARED_DIGEST_KEY, counters)), None)
+
+
+def has_own_digest_key(counters: Mapping[str, int]) -> bool:
+    """Return whether a sidecar says that it has created its digest key itself."""
+    return bool(_names(_OWN_DIGEST_KEY, counters))
 
 
 def _flags(prefix: str, names: Iterable[str]) -> dict[str, int]:

@@ -5,7 +5,7 @@ Rules:
 * By default, a record contains method and path but no headers, responses carry no receipts, the log
   does not keep beats, and a response does not wait for the disk.
 * The caller (`subject`) and the tenant are recorded only as keyed digests, and only if exactly one
-  header line names them (`head.single_value`). The key never leaves the state folder of the pod.
+  header line names them (`head.single_value`). The key is never written to a log.
 * Headers that carry credentials cannot be listed.
 """
 

@@ -21,6 +21,7 @@ from typing import TypeVar
 from msgspec import UNSET, UnsetType
 
 from sidecar import escape
+from sidecar.core.log.record import AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION
 from sidecar.core.rules import evaluation_context
 from sidecar.core.rules.evaluation_context import EvaluationContext, Getter
 from sidecar.core.rules.expression.environment import VARIABLES
@@ -33,6 +34,8 @@ from sidecar.core.rules.policy_body import (
     VariableBody,
 )
 
+# Readers take these annotations for statements of the gate, so a policy cannot write them.
+_GATE_ANNOTATIONS = frozenset({AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, "mirror"})
 MESSAGE_MAX = 256  # characters
 ANNOTATION_MAX = 256  # characters, after escaping
 
@@ -126,11 +129,16 @@ def compile_annotations(
     annotations: tuple[AnnotationBody, ...] | UnsetType, getters: Getters
 ) -> tuple[Annotation, ...]:
     """Return the compiled annotations of a policy, sorted by key as in a record."""
-    ordered = sorted(or_empty(annotations), key=lambda annotation: annotation.key)
-    return tuple(
-        Annotation(annotation.key, lower(annotation.value_expression, getters))
-        for annotation in ordered
+    compiled = (
+        Annotation(_recorded_key(annotation.key), lower(annotation.value_expression, getters))
+        for annotation in or_empty(annotations)
     )
+    return tuple(sorted(compiled, key=lambda annotation: annotation.key))
+
+
+def _recorded_key(key: str) -> str:
+    # Refusing such a key would close the gates of a policy that is signed already.
+    return f"policy.{key}" if key in _GATE_ANNOTATIONS else key
 
 
 def evaluate_annotations(

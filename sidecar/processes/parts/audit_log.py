@@ -5,6 +5,7 @@ log is never pruned.
 """
 
 import asyncio
+import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -12,6 +13,7 @@ from pathlib import Path
 from sidecar import __version__, atomic_file, clock, saved_text, signer
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.sinks import cursor
+from sidecar.audit.subjects import digest
 from sidecar.audit.write import early_prune, holds, other_key
 from sidecar.audit.write.checkpoint_lag import CheckpointLag
 from sidecar.audit.write.disk_monitor import DiskMonitor
@@ -23,6 +25,7 @@ from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
 from sidecar.config import sections
 from sidecar.core.canonical import Json
+from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.log.note import NoteKey
@@ -36,7 +39,9 @@ from sidecar.telemetry.logs import Log
 
 INSTANCE_KEY = "instance.key"
 DIGEST_KEY = "digest.key"
-
+# The chart copies the fleet's key to this place. No setting names it: a new setting would change
+# the digest of the configuration, which an epoch can require, and the file may be missing.
+POD_DIGEST_KEY = Path("/etc/epochgate/credentials/digest-key")
 
 _DIGEST_HINT = "see spec.audit.digestKeyFile; `openssl rand -hex 32` makes one"
 
@@ -48,10 +53,14 @@ class Keys:
     Attributes:
         signer: The instance key, which signs checkpoints.
         digest_key: 32 bytes; the key of the digests of subjects and tenants.
+        has_own_digest_key: Whether this instance has created the digest key for itself.
+        digest_problem: Why it does not use the digest key in the credentials of its pod, or None.
     """
 
     signer: FileSigner
     digest_key: bytes
+    has_own_digest_key: bool = False
+    digest_problem: StartError | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +68,7 @@ class AuditLog:
     """Everything that writes the log of one process.
 
     `origin` is the name of the log. `problems` says why the log cannot be continued, if the reason
-    code does not.
+    code does not. `key_counters` names the digest key in reports.
     """
 
     origin: str
@@ -70,6 +79,7 @@ class AuditLog:
     monitor: DiskMonitor
     pruner: Pruner | None
     problems: tuple[str, ...]
+    key_counters: Mapping[str, int]
 
     async def run(self) -> None:
         """Work until `finish` is called, then write the last checkpoint."""
@@ -107,9 +117,15 @@ def load_keys(config: sections.SidecarConfig) -> Keys:
     Raises:
         StartError, KeyFileError: a key cannot be read or created.
     """
-    return Keys(
-        instance_key(config.state_dir), digest_key(config.state_dir, config.audit.digest_key_file)
-    )
+    key, state_dir, problem = instance_key(config.state_dir), config.state_dir, None
+    if config.audit.digest_key_file is not None:
+        return Keys(key, digest_key(state_dir, config.audit.digest_key_file))
+    if os.path.exists(POD_DIGEST_KEY):  # noqa: PTH110, which is false instead of raising errors
+        try:
+            return Keys(key, digest_key(state_dir, POD_DIGEST_KEY))
+        except StartError as error:  # one wrong Secret must not keep all pods from starting
+            problem = error
+    return Keys(key, digest_key(state_dir, None), has_own_digest_key=True, digest_problem=problem)
 
 
 def instance_key(state_dir: Path) -> FileSigner:
@@ -184,8 +200,11 @@ def open_audit_log(
     journal = _open_journal(settings)
     problems = _recover(journal, keys.signer, origin, boot, gate=gate, log=log)
     call_soon = asyncio.get_running_loop().call_soon
-    recorder = Recorder(journal, boot, origin, gate.place_hold, call_soon, keys.digest_key)
-    recorder.record_state_change("start", {"version": __version__, **start}, clock.now())
+    recorder = Recorder(
+        journal, boot, origin, gate.place_hold, call_soon, keys.digest_key,
+        records_model=settings.requested_model,
+    )  # fmt: skip
+    key_id = _record_start(recorder, keys, log, start)
     sequencer = Sequencer(
         journal, keys.signer, origin, settings,
         clock=clock.now, place_hold=gate.place_hold, lift_hold=gate.lift_hold,
@@ -197,7 +216,7 @@ def open_audit_log(
         has_witnesses=bool(settings.witnesses),
     )  # fmt: skip
     pruner = _make_pruner(
-        settings, journal, recorder, sequencer, gate=gate, log=log,
+        settings, journal, recorder, sequencer, gate=gate, log=log, boot=boot, key_id=key_id,
         first_needed=_first_needed_record(settings, origin, lag, state_dir),
         early=None if state_dir is None else EarlyPruning(settings, state_dir, origin),
     )  # fmt: skip
@@ -207,7 +226,18 @@ def open_audit_log(
         settings, journal, recorder, sequencer, pruner, gate=gate, clock=clock.now,
         on_level=lambda level, usage: _log_disk_level(log, settings, level, usage),
     )  # fmt: skip
-    return AuditLog(origin, journal, recorder, sequencer, lag, monitor, pruner, problems)
+    counters = report_counters.encode_digest_key(key_id, is_own=keys.has_own_digest_key)
+    return AuditLog(origin, journal, recorder, sequencer, lag, monitor, pruner, problems, counters)
+
+
+def _record_start(recorder: Recorder, keys: Keys, log: Log, fields: Mapping[str, Json]) -> str:
+    """Write the `start` record, and return the ID of the digest key."""
+    if keys.digest_problem is not None:
+        log.complain("shared digest key", POD_DIGEST_KEY, keys.digest_problem)
+    key_id = digest.key_id(keys.digest_key)
+    detail = {"version": __version__, digest.KEY_ID_FIELD: key_id, **fields}
+    recorder.record_state_change("start", detail, clock.now())
+    return key_id
 
 
 def _recover(
@@ -235,6 +265,8 @@ def _make_pruner(
     *,
     gate: Gate,
     log: Log,
+    boot: str,
+    key_id: str,
     first_needed: Callable[[], int | None],
     early: EarlyPruning | None,
 ) -> Pruner | None:
@@ -243,7 +275,7 @@ def _make_pruner(
         return None
 
     def write_record(detail: Mapping[str, Json]) -> int | None:
-        index = journal.seq
+        index, detail = journal.seq, {**detail, digest.KEY_ID_FIELD: key_id}
         return index if recorder.record_state_change("prune", detail, clock.now()) else None
 
     def signed_size() -> int:
@@ -259,7 +291,7 @@ def _make_pruner(
         signed_time_ms=lambda: _beat_time_ms(gate),
         write_record=write_record,
         on_result=lambda result: _log_prune(log, journal.folder, result, pruner.cause),
-        early=early,
+        boot=boot, early=early,
     )  # fmt: skip
     return pruner
 

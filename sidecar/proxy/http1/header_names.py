@@ -22,6 +22,7 @@ TOKEN = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+")
 # The bytes that a head may contain besides CRLF: tab, space, visible ASCII and obs-text.
 TEXT = b"\t" + bytes(range(0x20, 0x7F)) + bytes(range(0x80, 0x100))
 RESERVED = b"x-epochgate-"
+TEST_HEADER = b"x-epochgate-test"
 
 # The kinds of header names. PLAIN is 0, so that the common case is one test.
 PLAIN: Final = 0
@@ -38,6 +39,7 @@ CONTENT_TYPE: Final = 10
 CONTENT_ENCODING: Final = 11
 TOO_LONG: Final = 12
 KEEP_ALIVE: Final = 13
+TEST: Final = 14
 
 _COMMON = {
     b"content-length": LENGTH,
@@ -50,7 +52,7 @@ _COMMON = {
     b"trailer": DROPPED,
     b"proxy": DROPPED,
 }
-REQUEST = {**_COMMON, b"host": HOST, b"expect": EXPECT, b"traceparent": TRACE}
+REQUEST = {**_COMMON, b"host": HOST, b"expect": EXPECT, b"traceparent": TRACE, TEST_HEADER: TEST}
 RESPONSE = {
     **_COMMON,
     b"content-type": CONTENT_TYPE,
@@ -98,7 +100,7 @@ class Names(dict[bytes, tuple[bytes, int]]):
         name = raw.lower()
         folded = name.replace(b"_", b"-")
         if folded.startswith((RESERVED, b"proxy-")) or folded == RESERVED[:-1]:
-            return name, DROPPED
+            return name, self._kinds.get(name, DROPPED)
         if folded != name and folded in FRAMING:
             return name, INVALID
         return name, self._kinds.get(name, PLAIN)

@@ -28,7 +28,7 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header, RequestHead
 from sidecar.core.request.parent_decision import UNCHECKED
 from sidecar.core.rules.routes import EXEMPT_METHODS
-from sidecar.proxy.http1 import header_names
+from sidecar.proxy.http1 import header_names, request_mark
 from sidecar.proxy.http1.body_decoder import BodyLimits, ChunkedDecoder
 from sidecar.proxy.http1.header_names import Collector
 
@@ -273,6 +273,8 @@ class RequestParser(Collector):
         path, headers = target.partition(b"?")[0], tuple(plain)
         head = RequestHead(method, target, path, headers, None, UNCHECKED, tuple(removed), has_body)
         head.raw = data
+        if header_names.TEST in by_kind:
+            head.annotations = request_mark.annotations(by_kind[header_names.TEST][0])
         trace = _trace_id(by_kind[header_names.TRACE]) if header_names.TRACE in by_kind else None
         return ParsedRequest(head, minor, length, chunked, keep_alive, expects, trace)
 
