@@ -133,7 +133,7 @@ class Pruner:
         cause: Why the latest prune was announced.
     """
 
-    def __init__(
+    def __init__(  # noqa: PLR0913, each argument connects the pruner to another part
         self,
         folder: Path,
         start: LogStart,

@@ -8,8 +8,8 @@ This is the only part of the audit log on the hot path.
 * While the disk is full, nothing is permitted. The outcomes of earlier permits wait in memory, in
   their order in the log, and are written once there is room.
 * While the log has no space, denials are only counted, and their clients get no decision ID.
-* The query, bodies and headers are never recorded, except the trace ID, the requested model, and the
-  headers that the signed policy lists or turns into annotations. A path is truncated, and its
+* The query, bodies and headers are never recorded, except the trace ID, the requested model, and
+  the headers that the signed policy lists or turns into annotations. A path is truncated, and its
   non-ASCII bytes are written as `\xNN`, so that a record cannot send control sequences to a
   terminal. Subject and tenant are recorded as keyed digests.
 * Each permit gets exactly one outcome, when its exchange has ended.

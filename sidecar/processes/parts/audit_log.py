@@ -216,7 +216,7 @@ def open_audit_log(
         has_witnesses=bool(settings.witnesses),
     )  # fmt: skip
     pruner = _make_pruner(
-        settings, journal, recorder, sequencer, gate=gate, log=log, boot=boot, key_id=key_id,
+        settings, journal, recorder, sequencer, gate=gate, log=log, writer=(boot, key_id),
         first_needed=_first_needed_record(settings, origin, lag, state_dir),
         early=None if state_dir is None else EarlyPruning(settings, state_dir, origin),
     )  # fmt: skip
@@ -265,14 +265,14 @@ def _make_pruner(
     *,
     gate: Gate,
     log: Log,
-    boot: str,
-    key_id: str,
+    writer: tuple[str, str],  # the boot ID of this process, and the ID of its digest key
     first_needed: Callable[[], int | None],
     early: EarlyPruning | None,
 ) -> Pruner | None:
     """Return the pruner of a log, or None if the log was not recovered."""
     if journal.recovery is None:
         return None
+    boot, key_id = writer
 
     def write_record(detail: Mapping[str, Json]) -> int | None:
         index, detail = journal.seq, {**detail, digest.KEY_ID_FIELD: key_id}
