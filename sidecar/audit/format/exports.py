@@ -67,9 +67,7 @@ def read_tile(folder: Path, level: int | str, number: int, width: int) -> tuple[
     """
     for name in (tiles.path(level, number, width), tiles.path(level, number)):
         try:
-            with (folder / name).open("rb") as file:
-                # one byte more than permitted, so that an oversized file does not look complete
-                return name, file.read(min((folder / name).stat().st_size, BUNDLE_MAX_BYTES + 1))
+            return name, _read(folder / name)
         except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
             continue
     return None
@@ -114,16 +112,35 @@ def entries(folder: Path, first: int = 0, end: int | None = None) -> Iterator[by
 
 def remaining_entries(folder: Path) -> Iterator[bytes]:
     """Yield the records of all bundles that exist, also of those after a missing one."""
-    size = claimed_size(folder)
+    for path, width in bundle_files(folder).values():
+        yield from _split(_read(path))[0][:width]
+
+
+def bundle_files(folder: Path) -> dict[int, tuple[Path, int]]:
+    """Return the path and the width of each existing bundle of the export, by its number."""
+    size, found = claimed_size(folder), {}
     for number, widest in sorted(_existing(folder).items()):
         if (width := min(WIDTH, size - number * WIDTH)) > 0:
-            bundle = _read_bundle(folder, number, width) or _read_bundle(folder, number, widest)
-            yield from bundle.entries[:width] if bundle else ()
+            if not (folder / tiles.path(ENTRIES, number, width)).is_file():
+                width = widest
+            found[number] = folder / tiles.path(ENTRIES, number, width), width
+    return found
+
+
+def as_lines(bundle_file: Path) -> bytes:
+    """Return the content of a bundle as a segment would have it: one record per line."""
+    return b"\n".join([*_split(_read(bundle_file))[0], b""])
 
 
 def files(folder: Path) -> list[Path]:
     """Return the paths of all tiles and bundles in a folder."""
     return sorted(path for path, _ in _tiles_below(folder, folder / TILE))
+
+
+def _read(path: Path) -> bytes:
+    with path.open("rb") as file:
+        # one byte more than permitted, so that an oversized file does not look complete
+        return file.read(min(path.stat().st_size, BUNDLE_MAX_BYTES + 1))
 
 
 def _existing(folder: Path) -> dict[int, int]:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar.audit.format import checkpoints, segments
+from sidecar.audit.format import checkpoints, exports, log_folders, segments
 from sidecar.audit.store import stored_log
 from sidecar.audit.store.store import SET_ASIDE
 from sidecar.core.canonical import Count
@@ -55,11 +55,12 @@ def find(folder: Path, depth: int = DEPTH) -> Iterator[Summary]:
         if depth == DEPTH:
             raise
         return  # deleted meanwhile, or lost+found
-    if folder / checkpoints.VKEY in paths:
+    subfolders = {path.name for path in paths if path.is_dir() and not path.is_symlink()}
+    files = {path.name for path in paths} - subfolders
+    if checkpoints.VKEY in files or exports.TILE in subfolders:
         yield _summarize(folder)
-    for path in paths if depth else ():
-        if path.is_dir() and not path.is_symlink():
-            yield from find(path, depth - 1)
+    for name in log_folders.subfolders_to_search(files, subfolders) if depth else ():
+        yield from find(folder / name, depth - 1)
 
 
 def _summarize(folder: Path) -> Summary:
@@ -76,10 +77,14 @@ def _summarize(folder: Path) -> Summary:
 
 
 def _read_ends(summary: Summary) -> None:
-    paths = segments.find(summary.folder)
+    folder, is_export = summary.folder, segments.is_export(summary.folder)
+    paths = exports.files(folder) if is_export else segments.find(folder)
     summary.size_bytes = sum(path.stat().st_size for path in paths)
-    oldest = next(segments.lines(summary.folder), b"")
-    newest = next((line for path in reversed(paths) if (line := _last_line(path))), None)
+    oldest = next(segments.lines(folder), b"")
+    if is_export:
+        newest = next(exports.entries(folder, max(exports.claimed_size(folder) - 1, 0)), None)
+    else:
+        newest = next((line for path in reversed(paths) if (line := _last_line(path))), None)
     if newest is None:
         return
     first, last = (msgspec.json.decode(line, type=_Record) for line in (oldest, newest))

@@ -5,12 +5,13 @@ Only `verify` checks signatures and hashes. It also lists what it could not chec
 
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import click
 
-from sidecar.audit.format import checkpoints
-from sidecar.audit.read import journal_set, prover, tail, verifier
+from sidecar.audit.format import checkpoints, log_start, segments
+from sidecar.audit.read import journal_set, lookup, prover, tail, verifier
 from sidecar.audit.read.prover import NotYetError, PrunedError
 from sidecar.audit.read.verifier import VerificationReport
 from sidecar.cli.audit.lineage import lineage
@@ -31,6 +32,7 @@ from sidecar.cli.options.journal_options import (
 )
 from sidecar.cli.output import console
 from sidecar.cli.output.console import (
+    BAD_DATA,
     UNAVAILABLE,
     UNVERIFIABLE,
     VERIFICATION_FAILED,
@@ -150,15 +152,15 @@ def tail_command(folder: Path, count: int, follow: bool, output: str) -> None:  
     The command prints one record per line, and does not verify the records. With `-o json`, each
     line is the record as it is stored.
     """
-    folders = journal_set.find(folder)
-    if folder not in folders:
-        names = ", ".join(path.name for path in folders)
+    logs = journal_set.find_distinct([folder])
+    if len(logs) > 1 and folder not in logs:
+        names = ", ".join(str(path.relative_to(folder)) for path in logs)
         raise click.UsageError(f"{folder} has several logs; use the folder of one ({names})")
-    lines, position = tail.last_lines(folder, count)
+    lines, position = tail.last_lines(logs[0], count)
     for line in lines:
         _print_line(line, output)
     while follow:
-        for line in tail.new_lines(folder, position):
+        for line in tail.new_lines(logs[0], position):
             _print_line(line, output)
         time.sleep(FOLLOW_S)
 
@@ -172,19 +174,27 @@ def export(folder: Path, to: Path, keys: tuple[str, ...], key_file: Path | None)
     """Export the audit log in FOLDER to the folder TO.
 
     The output consists of static files in the format C2SP tlog-tiles. Any web server can serve
-    these files, and standard tools can verify them. Run the command again to add new records. If a
-    sidecar has several workers, the command creates a subfolder of TO for each process.
+    these files, and standard tools can verify them. The export also contains the public key of the
+    log, and all `audit` and `proof` commands read it like the log itself.
+
+    Run the command again to add new records. If FOLDER contains several logs, such as those of the
+    workers of a sidecar, the command creates a subfolder of TO for each.
 
     The command exports a record only after a signed checkpoint includes the record. Export the log
     before its oldest records are pruned. After that, the log cannot be exported. Keep the exported
     files.
     """
     log_keys = read_log_keys(keys, key_file)
-    folders = journal_set.find(folder)
-    for journal in folders:
+    # TO may lie inside FOLDER, and then contains the result of the previous run.
+    logs = [log for log in journal_set.find_all([folder]) if not _is_below(log, to, folder)]
+    if not logs:
+        raise journal_set.NoLogError(folder)
+    for journal in logs:
         key = find_log_key(journal, log_keys)
-        place = to if len(folders) == 1 else to / journal.name
+        name = journal.name if journal == folder else journal.relative_to(folder)
+        place = to if len(logs) == 1 else to / name
         try:
+            _refuse_to_overwrite(journal, place, key)
             exported = prover.export(journal, place, key, progress_reporter())
         except NotYetError as error:
             raise CliError(f"not exported: {journal}: {error}", UNAVAILABLE) from None
@@ -195,6 +205,37 @@ def export(folder: Path, to: Path, keys: tuple[str, ...], key_file: Path | None)
             raise CliError(f"not exported: {journal}: {error}", VERIFICATION_FAILED) from None
         console.show_progress("")
         console.print_text(f"{exported.size} records of {exported.origin}: {place}")
+
+
+def _is_below(log: Path, to: Path, folder: Path) -> bool:
+    target = to.resolve()
+    return log.resolve().is_relative_to(target) and not folder.resolve().is_relative_to(target)
+
+
+def _contradicts(earlier: Path, log: Path) -> bool:
+    """Return whether the last record of an earlier export is missing or different in a log."""
+    with suppress(ProtocolError):  # a new export repairs a damaged one
+        for line in tail.last_lines(earlier, 1)[0]:
+            index = record.parse(line).seq
+            is_pruned = index < log_start.read(log).pruned
+            return not is_pruned and line not in lookup.lines_between(log, index, index + 1)
+    return False
+
+
+def _refuse_to_overwrite(log: Path, place: Path, key: NoteKey) -> None:
+    """Raise CliError if an export to this place would destroy records that are already there."""
+    name = journal_set.claimed_name(place) if place.is_dir() else ""
+    if not name:
+        return
+    if name != key.name:
+        problem = f"contains another log, {name}"
+    elif segments.data_files(place) and not segments.is_export(place):
+        problem = "contains a journal"
+    elif not _contradicts(place, log):
+        return
+    else:
+        problem = "contains records that this copy of the log does not have"
+    raise CliError(f"not exported: {place} {problem}; give another folder", BAD_DATA)
 
 
 def _report_json(report: VerificationReport) -> dict[str, object]:

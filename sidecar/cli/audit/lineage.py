@@ -32,7 +32,7 @@ def lineage(
 
     Exit status 1: no log contains the decision ID.
     """
-    journals = [journal for folder in folders for journal in journal_set.find(folder)]
+    journals = journal_set.find_distinct(folders)
     relatives = find_relatives(journals, decision_id, progress_reporter())
     console.show_progress("")
     if output == "json":

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import click
 
-from sidecar.audit.format import checkpoints, log_start, segments
+from sidecar.audit.format import segments
 from sidecar.audit.read import journal_set
-from sidecar.audit.store import listing, stored_log
+from sidecar.audit.store import listing
 from sidecar.audit.store.listing import Summary
 from sidecar.cli.audit.query import TIME
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
@@ -17,12 +17,6 @@ from sidecar.cli.options.journal_options import MB, format_time
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.reason import ProtocolError
-
-# They are read before the segments, so that the segments contain every record that they name.
-_SMALL_FILES = (
-    log_start.BASE, checkpoints.COSIGNED, checkpoints.CHECKPOINT, checkpoints.VKEY,
-    stored_log.SOURCE, stored_log.CONFLICT,
-)  # fmt: skip
 
 
 @click.command("list", epilog="\b\nExample:\n  epochgate audit list AUDIT_FOLDER --since 2d")
@@ -86,7 +80,7 @@ def pack(folder: Path) -> None:
     """
     folder = folder.resolve()
     try:
-        logs = [log for log in journal_set.find(folder) if segments.find(log)]
+        logs = [log for log in journal_set.find(folder) if _data_files(log)]
         if not logs:
             raise CliError(f"{folder} contains no audit log; see: epochgate audit list", BAD_DATA)
         with tarfile.open(fileobj=console.binary_output("the archive"), mode="w|") as archive:
@@ -98,19 +92,23 @@ def pack(folder: Path) -> None:
         ) from None
 
 
+def _data_files(log: Path) -> list[Path]:
+    return segments.data_files(log) if segments.is_export(log) else segments.find(log)
+
+
 def _add_log(archive: tarfile.TarFile, log: Path, name: Path) -> None:
-    for path in (log / file for file in _SMALL_FILES):
+    for path in (log / file for file in journal_set.SMALL_FILES):
         if path.exists():
             content = path.read_bytes()
-            archive.addfile(_entry(name, path, len(content)), io.BytesIO(content))
+            archive.addfile(_entry(name / path.name, path, len(content)), io.BytesIO(content))
     # From the newest to the oldest: a segment is complete as soon as the next one has a record.
-    sizes = {path: path.stat().st_size for path in reversed(segments.find(log))}
+    sizes = {path: path.stat().st_size for path in reversed(_data_files(log))}
     for path in sorted(sizes):
         with path.open("rb") as file:
-            archive.addfile(_entry(name, path, sizes[path]), file)
+            archive.addfile(_entry(name / path.relative_to(log), path, sizes[path]), file)
 
 
-def _entry(folder: Path, path: Path, size: int) -> tarfile.TarInfo:
-    entry = tarfile.TarInfo(str(folder / path.name))
+def _entry(name: Path, path: Path, size: int) -> tarfile.TarInfo:
+    entry = tarfile.TarInfo(str(name))
     entry.size, entry.mode, entry.mtime = size, segments.FILE_MODE, int(path.stat().st_mtime)
     return entry

@@ -106,7 +106,7 @@ def tlog_policy_command(
     first 16 digits of the key ID.
     """
     trust, log_keys = load_trust(trust_file), read_log_keys(keys, key_file)
-    journals = journal_set.find(folder)
+    journals = journal_set.find_distinct([folder])
     listed = trust.witnesses
     if listed.keys and len(listed.keys) < listed.threshold:
         detail = f"{listed.threshold} witnesses must cosign, but only {len(listed.keys)} are listed"

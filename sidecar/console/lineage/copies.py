@@ -47,10 +47,19 @@ def find_indexed(connection: sqlite3.Connection, decision_id: str) -> list[Locat
     locations: list[Location] = []
     for n, raw_folder, number, _ in connection.execute(_FIND, (decision_id,)).fetchall():
         folder = Path(os.fsdecode(raw_folder))
-        with contextlib.suppress(OSError), (folder / segments.name(number)).open("rb") as file:
-            file.seek(n % 2**OFFSET_BITS)
-            locations += _locate(folder, file.readline(segments.LINE_MAX)[:-1], decision_id)
+        with contextlib.suppress(OSError, ProtocolError):
+            line = _read_line(folder, number, n % 2**OFFSET_BITS, decision_id)
+            locations += _locate(folder, line, decision_id)
     return locations
+
+
+def _read_line(folder: Path, number: int, offset: int, decision_id: str) -> bytes:
+    if segments.is_export(folder) and DECISION_ID.fullmatch(decision_id):
+        seq = int(decision_id.rpartition("-")[2])
+        return next(lookup.lines_between(folder, seq, seq + 1), b"")
+    with (folder / segments.name(number)).open("rb") as file:
+        file.seek(offset)
+        return file.readline(segments.LINE_MAX)[:-1]
 
 
 def find_unindexed(

@@ -1,4 +1,7 @@
-"""Finds the audit logs below the configured folders, and the state of their segment files."""
+"""Finds the audit logs below the configured folders, and the state of their segment files.
+
+Each bundle of an export counts as one segment, with the size that its records have as lines.
+"""
 
 import os
 from collections.abc import Iterator, Sequence
@@ -6,12 +9,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import NamedTuple
 
-from sidecar.audit.format import checkpoints, log_start, segments
+from sidecar.audit.format import checkpoints, exports, log_folders, log_start, segments
 from sidecar.audit.store.listing import DEPTH
-from sidecar.audit.store.store import LOGS
+from sidecar.core.log import tiles
 from sidecar.core.reason import ProtocolError
-
-_SCRATCH = "scratch"  # where a log store keeps the copies that it is creating or deleting
 
 
 class Stamp(NamedTuple):
@@ -30,11 +31,21 @@ class LogFolder:
         path: The folder.
         stamps: The segments that are not pruned, by number.
         problem: Why records are missing, or None.
+        bundles: The files of an export, by number; empty for a journal.
     """
 
     path: Path
     stamps: dict[int, Stamp] = field(default_factory=dict)
     problem: str | None = None
+    bundles: dict[int, Path] = field(default_factory=dict)
+
+    def file(self, number: int) -> Path:
+        """Return the path of a segment or bundle."""
+        return self.bundles.get(number) or self.path / segments.name(number)
+
+    def name(self, number: int) -> str:
+        """Return the name of a segment or bundle for messages."""
+        return str(self.file(number).relative_to(self.path))
 
 
 def find(folders: Sequence[Path]) -> Iterator[LogFolder]:
@@ -58,12 +69,29 @@ def _find_below(folder: Path, depth: int) -> Iterator[LogFolder]:
         if not is_deleted and folder.name != "lost+found":
             yield LogFolder(folder, problem=f"The folder cannot be read: {error.strerror}.")
         return
-    if checkpoints.VKEY in files or any(map(segments.NAME_PATTERN.fullmatch, files)):
+    has_segments = any(map(segments.NAME_PATTERN.fullmatch, files))
+    if exports.TILE in below and not has_segments:
+        yield _describe_export(folder)
+    elif checkpoints.VKEY in files or has_segments:
         yield _describe(folder, files)
-    if LOGS in below:
-        below.discard(_SCRATCH)
-    for name in sorted(below) if depth else ():
+    for name in log_folders.subfolders_to_search(files, below) if depth else ():
         yield from _find_below(folder / name, depth - 1)
+
+
+def _describe_export(folder: Path) -> LogFolder:
+    log = LogFolder(folder)
+    try:
+        count = -(-exports.claimed_size(folder) // tiles.WIDTH)
+        for number, (path, width) in exports.bundle_files(folder).items():
+            status, log.bundles[number] = path.stat(), path
+            size = max(status.st_size - width * (tiles.LENGTH_BYTES - 1), 0)
+            log.stamps[number] = Stamp(status.st_ino, size, status.st_ctime_ns)
+    except OSError as error:
+        log.problem = f"The log cannot be read: {error.strerror}."
+        return log
+    if (missing := next((n for n in range(count) if n not in log.bundles), None)) is not None:
+        log.problem = f"The log is damaged: {tiles.path(tiles.ENTRIES, missing)} is missing."
+    return log
 
 
 def _describe(folder: Path, files: dict[str, os.DirEntry[str]]) -> LogFolder:

@@ -5,13 +5,16 @@ checks no signature, so it finds accidents, but not a forged log.
 """
 
 import hashlib
+import io
 import zlib
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import BinaryIO
 
 import msgspec
 
-from sidecar.audit.format import counted_denials, segments
+from sidecar.audit.format import counted_denials, exports, segments
 from sidecar.console.lineage.log_folders import Stamp
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record
@@ -72,7 +75,7 @@ def is_unchanged(path: Path, position: Position, stamp: Stamp) -> bool:
         return False
     has_grown = stamp.inode == position.stamp.inode and stamp.size > position.stamp.size
     start, checksum = (position.last_offset, position.last_checksum) if has_grown else (0, 0)
-    with path.open("rb") as file:
+    with _open_as_lines(path) as file:
         file.seek(start)
         while piece := file.read(min(segments.READ_BYTES, position.offset - file.tell())):
             checksum = zlib.crc32(piece, checksum)
@@ -82,7 +85,7 @@ def is_unchanged(path: Path, position: Position, stamp: Stamp) -> bool:
 def read_batch(path: Path, position: Position, size: int) -> Batch:
     """Return the next records that begin before byte `size`, and advance the position."""
     batch, end = Batch(), position.offset + BATCH_BYTES
-    for line in segments.read(path, position.offset):
+    for line in _lines(path, position.offset):
         offset = position.offset
         if offset >= size or (not line.endswith(b"\n") and len(line) < segments.LINE_MAX):
             break  # a line without its newline is still being written
@@ -99,6 +102,21 @@ def read_batch(path: Path, position: Position, size: int) -> Batch:
         elif entry is not None:
             position.counted_denials += sum(counted_denials.denials_in(entry).values())
     return batch
+
+
+def _open_as_lines(path: Path) -> BinaryIO:
+    return path.open("rb") if _is_segment(path) else io.BytesIO(exports.as_lines(path))
+
+
+def _lines(path: Path, start: int) -> Iterator[bytes]:
+    if _is_segment(path):
+        return segments.read(path, start)
+    return iter(io.BytesIO(exports.as_lines(path)[start:]))
+
+
+def _is_segment(path: Path) -> bool:
+    """Return whether a file is a segment of a journal, and not a bundle of an export."""
+    return segments.NAME_PATTERN.fullmatch(path.name) is not None
 
 
 def _check_line(line: bytes, position: Position) -> Record | None:

@@ -7,7 +7,6 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from pathlib import Path
 
-from sidecar.audit.format import segments
 from sidecar.console.lineage import segment_reader, writer
 from sidecar.console.lineage.log_folders import LogFolder
 from sidecar.console.lineage.status import PROBLEMS_MAX, Problem, Status
@@ -44,7 +43,7 @@ class Updater:
                 except FileNotFoundError:
                     break  # pruned or moved meanwhile
                 except OSError as error:
-                    log.problem = f"{segments.name(number)} cannot be read: {error.strerror}."
+                    log.problem = f"{log.name(number)} cannot be read: {error.strerror}."
 
     def _has_changed(self, log: LogFolder) -> bool:
         indexed = self._indexed.get(log.path, {})
@@ -56,7 +55,7 @@ class Updater:
 
     def _update_segment(self, log: LogFolder, number: int) -> Iterator[None]:
         indexed, stamp = self._indexed.setdefault(log.path, {}), log.stamps[number]
-        path, segment = log.path / segments.name(number), indexed.get(number)
+        path, segment = log.file(number), indexed.get(number)
         if segment is not None and segment.position.stamp == stamp:
             return
         if segment is not None and not segment_reader.is_unchanged(path, segment.position, stamp):
@@ -79,7 +78,7 @@ class Updater:
                 return
 
     def _read_batch(self, log: LogFolder, number: int) -> segment_reader.Batch:
-        segment, path = self._indexed[log.path][number], log.path / segments.name(number)
+        segment, path = self._indexed[log.path][number], log.file(number)
         position = copy.copy(segment.position)  # the position must not advance if the read fails
         batch = segment_reader.read_batch(path, position, log.stamps[number].size)
         segment.position = position
@@ -110,7 +109,7 @@ class Updater:
 
     def _problems(self, log: LogFolder) -> Iterator[str]:
         indexed = self._indexed.get(log.path, {})
-        positions = [(segments.name(n), indexed[n].position) for n in sorted(indexed)]
+        positions = [(log.name(n), indexed[n].position) for n in sorted(indexed)]
         for name, position in positions:
             if position.problem is not None:
                 yield f"{name} is damaged: {position.problem}."
