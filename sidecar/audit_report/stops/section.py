@@ -1,23 +1,34 @@
 """Section 4 of the report: each stop of the period, with its orders and its effect."""
 
-import msgspec
+from sidecar.audit_report.governance import Governance
+from sidecar.audit_report.period import Period
+from sidecar.audit_report.stops.catalog import Catalog, parse_recorded_order
+from sidecar.audit_report.stops.collector import StopCollector
+from sidecar.audit_report.stops.stop import Section
+from sidecar.authority.evidence.history import History
+from sidecar.core.objects.signers import signed_by
 
-from sidecar.audit_report.stops.stop import Stop
+__all__ = ["Collector", "Section", "add_history"]
 
 
-class Section(msgspec.Struct, frozen=True):
-    """The stops that were in force at some time of the period.
+class Collector(StopCollector):
+    """Collects the section. Without a governance log, only the sidecars tell of the orders."""
 
-    Attributes:
-        stops: Halts, drills and quarantines, oldest first.
-        refused: Requests of the period that a stop denied. Each counts once.
-        cut: Running requests of the period that a stop cut. Each counts once.
-        faults: Sentences about things that must not happen, such as a permit during a halt.
-        limits: Sentences about what the records do not show.
-    """
+    def __init__(self, period: Period, governance: Governance) -> None:
+        catalog = Catalog()
+        add_history(catalog, governance.history)
+        super().__init__(period, catalog)
 
-    stops: tuple[Stop, ...] = ()
-    refused: int = 0
-    cut: int = 0
-    faults: tuple[str, ...] = ()
-    limits: tuple[str, ...] = ()
+
+def add_history(catalog: Catalog, history: History) -> None:
+    """Add the orders that the authorities have recorded."""
+    for order in history.orders:
+        if order.body is not None:
+            valid = order.approval
+            signers = valid and signed_by(valid.trust.body, valid.role, valid.signers)
+            catalog.add_signed(order.body, signers, order.recorded_ms)
+            continue
+        # The envelope is missing. Commands use the time of signing as the number of an order.
+        detail = {**order.detail, "action": order.kind, "issued_at": order.number}
+        if (recorded := parse_recorded_order(detail)) is not None:
+            catalog.add_recorded(recorded, order.recorded_ms)

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 
 from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.check.finding import Finding
-from sidecar.cli.halt.scope import format_scope
 from sidecar.cli.output.suggestions import suggest_name
 
 
@@ -29,7 +28,7 @@ def halts(deployment: Deployment) -> Iterator[Finding]:
         nearest = suggest_name(body.scope.value, known[body.scope.kind])
         yield Finding(
             "warning",
-            f"halt {body.halt_id} ({format_scope(body.scope)}) stops no sidecar that reports"
+            f"halt {body.halt_id} ({body.scope}) stops no sidecar that reports"
             f"{nearest}",
             "If the name is misspelled, see: epochgate explain halt-stops-nothing",
         )

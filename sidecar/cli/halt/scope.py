@@ -11,7 +11,6 @@ from sidecar.authority.signing.object_signer import ScopeKind
 from sidecar.cli.manifests.manifest import NAME_RULE
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.core.objects.halt import Scope
 
 KINDS: tuple[ScopeKind, ...] = get_args(ScopeKind)
 KINDS_WITHOUT_NAME = ("global", "drill")  # kinds that name no part
@@ -59,11 +58,6 @@ def parse_scope(text: str) -> tuple[ScopeKind, str]:
         if not pattern.fullmatch(value):
             raise CliError(f"--scope {text}: the name must be {rule}", console.USAGE)
     return kind, value
-
-
-def format_scope(scope: Scope) -> str:
-    """Return a scope as --scope takes it."""
-    return ":".join(part for part in (scope.kind, scope.value) if part)
 
 
 def describe_effect(kind: ScopeKind, value: str) -> str:

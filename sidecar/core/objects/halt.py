@@ -43,6 +43,10 @@ class Scope(Strict, frozen=True):
     kind: Literal["global", "service", "route", "model", "tenant", "instance", "drill"]
     value: Text
 
+    def __str__(self) -> str:
+        """Return the scope as `--scope` takes it, such as `global` or `model:big`."""
+        return f"{self.kind}:{self.value}" if self.value else self.kind
+
 
 class OrderBody(Strict, frozen=True):
     """The signed fields of an order. `issued_at` is in milliseconds since 1970."""
