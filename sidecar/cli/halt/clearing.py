@@ -15,7 +15,7 @@ from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.authority.signing.peer_orders import PeerOrders
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.halt import delivery, quarantine
-from sidecar.cli.halt.scope import describe_effect, format_scope
+from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
@@ -62,7 +62,7 @@ def clear_halt(
     undo, others = None, [one for one in found.orders.active if one is not halt]
     if halt is not None:
         undo = format_command(
-            "halt", "--scope", format_scope(halt.body.scope), "--reason", halt.body.reason,
+            "halt", "--scope", str(halt.body.scope), "--reason", halt.body.reason,
             keys=("halt", trust.role_keys(Role.HALT).threshold),
         )  # fmt: skip
     fields: dict[str, object] = {"clear_id": order.body.halt_id, "clears": halt_id}
@@ -152,7 +152,7 @@ def _quarantined(members: Sequence[Member]) -> str:
 def _describe(halt: Order) -> str:
     body = halt.body
     return (
-        f"halt {body.halt_id} ({format_scope(body.scope)}, by {body.requested_by} at "
+        f"halt {body.halt_id} ({body.scope}, says it is {body.requested_by}, at "
         f"{format_time(body.issued_at)}): {body.reason}"
     )
 

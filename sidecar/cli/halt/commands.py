@@ -195,7 +195,7 @@ def _state(order: Order, orders: OrderSet) -> str:
 
 def _row(order: Order, orders: OrderSet) -> list[object]:
     body = order.body
-    scope = scopes.format_scope(body.scope)
+    scope = str(body.scope)
     return [
         body.halt_id, scope, _state(order, orders), format_time(body.issued_at), body.requested_by,
         body.reason,
