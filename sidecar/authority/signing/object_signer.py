@@ -9,8 +9,10 @@ Rules:
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Literal
+
+from msgspec import UNSET
 
 from sidecar import signer
 from sidecar.authority.signing import epoch_plan
@@ -18,7 +20,7 @@ from sidecar.authority.signing.epoch_plan import CeremonyError as CeremonyError 
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.core import canonical, envelope
 from sidecar.core.decision import partial_halts
-from sidecar.core.envelope import SIGNATURES_MAX, PublicKey
+from sidecar.core.envelope import SIGNATURES_MAX
 from sidecar.core.follower import epoch_demands
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.log.merkle import EMPTY_ROOT
@@ -48,6 +50,7 @@ class TrustPlan:
         expires_ms: How long the document is valid, from now.
         beat_expires_ms: How long the online beat keys are valid, from now; None for as long as the
             document.
+        holders: Key ID -> the name of its holder, for the keys that have one.
     """
 
     domain: str
@@ -56,6 +59,7 @@ class TrustPlan:
     limits: trust_document.Limits
     expires_ms: int
     beat_expires_ms: int | None = None
+    holders: Mapping[str, str] = field(default_factory=dict)
 
 
 def make_trust(plan: TrustPlan, keys: Mapping[Role, Sequence[Signer]], now: WallMs) -> bytes:
@@ -78,7 +82,13 @@ def make_trust(plan: TrustPlan, keys: Mapping[Role, Sequence[Signer]], now: Wall
     for role in Role:
         role_keys = keys.get(role, ())
         described |= {
-            key.key_id: _describe_key(key.public, beat_expiry if role is Role.BEAT else None)
+            key.key_id: trust_document.Key(
+                keytype="ed25519",
+                scheme="ed25519",
+                public=key.public.hex(),
+                not_after=beat_expiry if role is Role.BEAT else None,
+                holder=plan.holders.get(key.key_id, UNSET),
+            )
             for key in role_keys
         }
         role_bodies[role.value] = trust_document.RoleKeys(
@@ -340,12 +350,6 @@ def check_keys(trust: Trust, roles: tuple[Role, ...], keys: Sequence[Signer], pu
     raise CeremonyError(
         f"{purpose} needs {need} key{'s' * (need > 1)} of role {role.value}, {count} given: "
         f"{missing} more --key{hint if unusable else ''}"
-    )
-
-
-def _describe_key(public: PublicKey, not_after: int | None) -> trust_document.Key:
-    return trust_document.Key(
-        keytype="ed25519", scheme="ed25519", public=public.hex(), not_after=not_after
     )
 
 

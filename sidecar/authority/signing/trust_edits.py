@@ -8,9 +8,10 @@ Rules:
 * A revoked key is removed from all roles and listed as revoked. It can never get a role again.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 import msgspec
+from msgspec import UNSET
 
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core import envelope
@@ -38,10 +39,13 @@ def add_keys(
         if key_id in current.keyids:
             raise CeremonyError(f"key {key_id[:16]} already has role {role.value}")
     described = {
-        key_id: Key(keytype="ed25519", scheme="ed25519", public=key.hex(), not_after=not_after)
+        key_id: Key(
+            keytype="ed25519", scheme="ed25519", public=key.hex(), not_after=not_after,
+            holder=body.keys[key_id].holder if key_id in body.keys else UNSET,
+        )
         for key_id, key in added.items()
         if key_id not in body.keys or not_after is not None
-    }
+    }  # fmt: skip
     body = msgspec.structs.replace(body, keys={**body.keys, **described})
     return _replace_role(body, role, keyids=(*current.keyids, *added))
 
@@ -92,6 +96,15 @@ def extend_keys(body: TrustBody, key_ids: Iterable[str], not_after: int) -> Trus
         if (key := body.keys[key_id]).not_after is not None
     }
     return msgspec.structs.replace(body, keys={**body.keys, **extended})
+
+
+def set_holders(body: TrustBody, holders: Mapping[str, str | None]) -> TrustBody:
+    """Name the holders of keys of the document, by key ID; None removes a name."""
+    named = {
+        key_id: msgspec.structs.replace(body.keys[key_id], holder=holder or UNSET)
+        for key_id, holder in holders.items()
+    }
+    return msgspec.structs.replace(body, keys={**body.keys, **named})
 
 
 def set_threshold(body: TrustBody, role: Role, threshold: int) -> TrustBody:

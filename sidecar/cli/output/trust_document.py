@@ -11,9 +11,10 @@ from sidecar.authority.signing.trust_draft import Tally
 from sidecar.cli.output import console
 from sidecar.config import units
 from sidecar.core.envelope import PublicKey
+from sidecar.core.objects.signers import ID_DIGITS, name_keys, named_key
 from sidecar.core.objects.trust import Floors, Limits, Quorum, Role, RoleKeys, Trust, TrustBody
 
-SHORT = 12  # printed digits of a key ID; commands accept such a short ID
+SHORT = ID_DIGITS  # also for digests
 
 Change = tuple[str, str | None, str | None]  # name, value before, value after
 
@@ -40,6 +41,9 @@ def print_trust(document: Trust) -> None:
         console.print_text(f"{name + ':':9}{value}")
     console.print_text()
     console.table(["role", "threshold", "keys", "key ids", "not after"], _rows(document))
+    if any(key.holder for key in body.keys.values()):
+        console.print_text()
+        console.table(["role", "holder and key"], _holder_rows(document))
     if body.revoked:
         console.print_text()
         console.table(
@@ -53,16 +57,16 @@ def print_changes(before: TrustBody, after: TrustBody) -> None:
     console.table(["change", "before", "after"], list_changes(before, after))
 
 
-def print_tallies(sides: Sequence[Tally]) -> None:
-    """Print who has signed a draft, for the thresholds of the old and the new document."""
+def print_tallies(sides: Sequence[Tally], *documents: TrustBody) -> None:
+    """Print who has signed a draft, under the old and the new document and with their names."""
     console.table(
         ["root keys of", "need", "signed", "missing", "signed by", "may still sign"],
         [
             [
                 f"version {side.version}", side.need, len(side.signed), side.missing,
-                shorten_keys(side.signed), shorten_keys(side.waiting),
+                name_keys(side.signed, body) or None, name_keys(side.waiting, body) or None,
             ]
-            for side in sides
+            for side, body in zip(sides, documents, strict=True)
         ],
     )  # fmt: skip
 
@@ -117,6 +121,10 @@ def list_changes(before: TrustBody, after: TrustBody) -> list[Change]:
             differ.append(
                 (f"key {key[:SHORT]} not after", _end(old.not_after), _end(described.not_after))
             )
+        if old is not None and old.holder != described.holder:
+            differ.append(
+                (f"key {key[:SHORT]} holder", old.holder or None, described.holder or None)
+            )
     return [*differ, *_revocations(before, after)]
 
 
@@ -130,9 +138,9 @@ def _role_changes(role: Role, before: TrustBody, after: TrustBody) -> Iterator[C
     if old.threshold != new.threshold:
         yield f"{role.value} threshold", str(old.threshold), str(new.threshold)
     for key in sorted(set(old.keyids) ^ set(new.keyids)):
-        name = key[:SHORT]
+        name = named_key(key, before if key in old.keyids else after)
         if key in old.keyids:
-            yield f"{role.value} key leaves", name, None
+            yield f"{role.value} key leaves", str(name), None
         else:
             yield (
                 f"{role.value} key joins",
@@ -145,7 +153,7 @@ def _revocations(before: TrustBody, after: TrustBody) -> Iterator[Change]:
     old = {item.keyid for item in before.revoked}
     new = {item.keyid: item for item in after.revoked}
     for key in sorted(new.keys() - old):
-        yield "key revoked", None, f"{key[:SHORT]} {new[key].reason}".rstrip()
+        yield "key revoked", None, f"{named_key(key, before)} {new[key].reason}".rstrip()
     for key in sorted(old - new.keys()):
         yield "revocation dropped", key[:SHORT], None
 
@@ -169,9 +177,11 @@ def _end(not_after: int | None) -> str:
     return "" if not_after is None else f"until {format_time(not_after)}"
 
 
-def shorten_keys(keys: Sequence[str]) -> str | None:
-    """Return the first digits of key IDs, separated by spaces, or None without keys."""
-    return " ".join(key[:SHORT] for key in keys) or None
+def _holder_rows(document: Trust) -> Iterator[list[str]]:
+    for role in Role:
+        keys = [named_key(key, document.body) for key in document.keys[role]]
+        keys.sort(key=lambda key: (key.holder is None, str(key)))
+        yield from ([role.value, str(key)] for key in keys)
 
 
 def _rows(document: Trust) -> list[list[object]]:

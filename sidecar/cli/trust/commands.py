@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Mapping
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -16,9 +17,11 @@ from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console, trust_document
 from sidecar.cli.output.console import CliError
 from sidecar.cli.trust import draft_commands, sign_commands, value_checks
+from sidecar.cli.trust import holders as key_holders
 from sidecar.cli.trust.document_files import find_predecessor, read_draft
 from sidecar.cli.trust.draft_commands import COUNT, fresh_seed
 from sidecar.core import canonical
+from sidecar.core.objects.signers import signed_by
 from sidecar.core.objects.trust import Limits, Role, Trust
 from sidecar.file_kind import FileKind
 from sidecar.signer import FileSigner
@@ -28,6 +31,8 @@ FILE_NAME = "trust.json"
 INIT_EXAMPLE = """\b
 Example:
   epochgate trust init --domain prod --out trust --peers 5
+  epochgate trust init --domain test --out named --holder "root-1,epoch-1=Ada Okafor" \\
+    --holder "halt-1=On call"
 """
 NEW_KEY_EXAMPLE = """\b
 Example:
@@ -63,8 +68,8 @@ def trust() -> None:
     """Create keys, and create or change the trust document.
 
     The trust document lists the keys of the fleet and what each key may sign. To change it, write a
-    draft with `renew`, `rotate`, `revoke`, `add-key`, `set` or `set-threshold`. Then sign the
-    draft with the root keys (`sign`), and publish the document with `publish`.
+    draft with `renew`, `rotate`, `revoke`, `add-key`, `set`, `set-holder` or `set-threshold`.
+    Then sign the draft with the root keys (`sign`), and publish the document with `publish`.
     """
 
 
@@ -119,8 +124,14 @@ def trust() -> None:
               help="Time until the trust document expires.")  # fmt: skip
 @click.option("--beat-not-after", type=DURATION, show_default="same as --expires",
               help="Time until the beat keys expire.")  # fmt: skip
+@click.option("--holder", "holders", multiple=True, metavar="KEY=NAME",
+              help="Person or system that holds a key. KEY is the name of a key file, such as "
+                   "root-1, or several with commas. Can be repeated. Names need version 0.3.0 of "
+                   "all sidecars and authorities.")  # fmt: skip
 @output_option
-def init(domain: str, out: Path, drift: str, output: str, **options: int | None) -> None:
+def init(
+    domain: str, out: Path, drift: str, holders: tuple[str, ...], output: str, **options: int | None
+) -> None:
     """Create all keys and the first trust document of a fleet.
 
     The command writes each private key to a separate file in OUT/keys, with mode 0600, and never
@@ -133,11 +144,17 @@ def init(domain: str, out: Path, drift: str, output: str, **options: int | None)
     keys = {
         role: [FileSigner(fresh_seed()) for _ in range(count)] for role, count in counts.items()
     }
+    files = {
+        f"{role.value}-{number}": key
+        for role, role_keys in keys.items()
+        for number, key in enumerate(role_keys, start=1)
+    }
+    named = key_holders.of_key_files(holders, {name: key.key_id for name, key in files.items()})
     try:
-        sealed = make_trust(plan, keys, clock.now().wall)
+        sealed = make_trust(replace(plan, holders=named), keys, clock.now().wall)
     except CeremonyError as error:
         raise CliError(f"trust init: {error}; change the options", console.USAGE) from None
-    _write_files(out, keys, sealed)
+    _write_files(out, files, sealed)
     if output == "json":
         counts_by_role = {
             role.value: len(role_keys) for role, role_keys in keys.items() if role_keys
@@ -207,18 +224,18 @@ def show(file: Path, previous: Path | None, output: str) -> None:
             raise
         message = f"{error.message}; for a draft, use --previous"
         raise CliError(message, error.exit_code) from None
-    signed_by = root_signers(document)
+    signers = root_signers(document)
     if output == "json":
         console.print_json(
             {
                 "sha256": document.sha256,
-                "signers": signed_by,
+                "signers": signers,
                 **trust_document.trust_json(document.body),
             }
         )
         return
     trust_document.print_trust(document)
-    console.print_text("", f"signed by root keys: {trust_document.shorten_keys(signed_by)}")
+    console.print_text("", f"signed by: {signed_by(document.body, Role.ROOT, signers)}")
 
 
 @trust.command(epilog=EXPORT_EXAMPLE)
@@ -254,6 +271,7 @@ for command in (
     draft_commands.add_key,
     draft_commands.set_threshold,
     draft_commands.set_values,
+    key_holders.set_holder,
     sign_commands.sign,
     sign_commands.publish,
 ):
@@ -285,7 +303,7 @@ def _print_draft(current: Trust, draft: Draft, file: Path, output: str) -> None:
         console.print_text()
         trust_document.print_changes(current.body, draft.body)
         console.print_text()
-        trust_document.print_tallies(sides)
+        trust_document.print_tallies(sides, current.body, draft.body)
     if missing:
         raise CliError(
             f"draft: {file}: signatures are missing, so it can't be published; add them with "
@@ -334,10 +352,9 @@ def _check_unused(out: Path) -> None:
             )
 
 
-def _write_files(out: Path, keys: Mapping[Role, list[FileSigner]], sealed: bytes) -> None:
+def _write_files(out: Path, keys: Mapping[str, FileSigner], sealed: bytes) -> None:
     folder = out / "keys"
     folder.mkdir(mode=0o700, parents=True)
-    for role, role_keys in keys.items():
-        for number, key in enumerate(role_keys, start=1):
-            key.save(folder / f"{role.value}-{number}.key")
+    for name, key in keys.items():
+        key.save(folder / f"{name}.key")
     (out / FILE_NAME).write_bytes(sealed)

@@ -16,6 +16,7 @@ from sidecar.authority.signing import trust_edits
 from sidecar.cli.options.common_options import DURATION, FOLDER, Word
 from sidecar.cli.output import console, trust_document
 from sidecar.cli.output.console import CliError
+from sidecar.cli.trust import holders as key_holders
 from sidecar.cli.trust import value_checks
 from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
 from sidecar.core.instant import WallMs
@@ -51,7 +52,8 @@ Example:
 ADD_KEY_EXAMPLE = """\b
 Example:
   epochgate trust new-key epoch-4.key
-  epochgate trust add-key --role epoch --new-key epoch-4.key --config authority.yaml
+  epochgate trust add-key --role epoch --new-key epoch-4.key --holder "Ada Okafor" \\
+    --config authority.yaml
 """
 SET_THRESHOLD_EXAMPLE = """\b
 Example:
@@ -90,6 +92,7 @@ EXPIRES = click.option(
 @click.option("--retire", multiple=True, metavar="KEYID",
               help="ID of a key to remove from the role in the same version, or at least its first "
                    "8 digits. Can be repeated.")  # fmt: skip
+@key_holders.NEW_KEY_HOLDERS
 @KEY_LIFETIME
 @click.option("--threshold", type=COUNT, show_default="unchanged",
               help="Number of keys of the role that must sign from now on.")  # fmt: skip
@@ -103,6 +106,7 @@ def rotate(
     out_keys: Path | None,
     replace: bool,
     retire: tuple[str, ...],
+    holders: tuple[str, ...],
     not_after: int | None,
     threshold: int | None,
 ) -> None:
@@ -110,7 +114,7 @@ def rotate(
 
     The previous keys stay valid, so the fleet keeps running while you hand out the new keys. The
     command lists the previous keys, and prints the command that revokes them afterwards. If keys
-    were stolen, use --replace.
+    were stolen, use --replace. For --holder, the keys of --new-key come before generated keys.
     """
     if generate and out_keys is None:
         raise CliError("--generate: name a folder for the new keys with --out-keys", console.USAGE)
@@ -122,12 +126,13 @@ def rotate(
         raise CliError("--replace and --retire both select old keys; use one", console.USAGE)
     generated = [FileSigner(fresh_seed()) for _ in range(generate or 0)]
     public = [*(signer.load_public(name) for name in new), *(key.public for key in generated)]
+    named = key_holders.of_new_keys(holders, public)
 
     def edit(body: TrustBody, now: WallMs) -> TrustBody:
         target_role = Role(role)
         leaving = [trust_edits.find_key(body, name) for name in retire]
         body = trust_edits.add_keys(body, target_role, public, _end_of_life(now, not_after))
-        body = trust_edits.retire_keys(body, target_role, leaving)
+        body = trust_edits.retire_keys(trust_edits.set_holders(body, named), target_role, leaving)
         for key in editor.current.keys[target_role] if replace else ():
             body = trust_edits.revoke_key(body, key, "replaced", now)
         return (
@@ -175,16 +180,22 @@ def revoke(*, editor: DraftEditor, keys: tuple[str, ...], reason: str) -> None:
 @click.option("--new-key", "new", multiple=True, required=True, metavar=PUBLIC,
               help="Public key to add: a key file, 64 hex digits, or `exec:COMMAND`. `COMMAND "
                    "--public` must print the key. Can be repeated.")  # fmt: skip
+@key_holders.NEW_KEY_HOLDERS
 @KEY_LIFETIME
 @draft_options
-def add_key(*, editor: DraftEditor, role: str, new: tuple[str, ...], not_after: int | None) -> None:
+def add_key(
+    *, editor: DraftEditor, role: str, new: tuple[str, ...], holders: tuple[str, ...],
+    not_after: int | None,
+) -> None:  # fmt: skip
     """Draft a trust document that adds keys to a role."""
     public = [signer.load_public(name) for name in new]
-    editor.edit(
-        lambda body, now: trust_edits.add_keys(
-            body, Role(role), public, _end_of_life(now, not_after)
-        )
-    )
+    named = key_holders.of_new_keys(holders, public)
+
+    def edit(body: TrustBody, now: WallMs) -> TrustBody:
+        body = trust_edits.add_keys(body, Role(role), public, _end_of_life(now, not_after))
+        return trust_edits.set_holders(body, named)
+
+    editor.edit(edit)
 
 
 @click.command("set-threshold", epilog=SET_THRESHOLD_EXAMPLE)

@@ -4,15 +4,16 @@ The rules are those by which sidecars adopt a document (`core/follower`). Withou
 fleet, only the two documents are compared.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from sidecar.authority.signing.trust_floors import is_readable
 from sidecar.cli.fleet_status.clock_check import TOLERANCE_MS
-from sidecar.cli.output.trust_document import format_time, shorten_keys
+from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.trust.fleet_view import FleetView
 from sidecar.config import sections
-from sidecar.core import envelope
+from sidecar.core import canonical, envelope, readable
 from sidecar.core.expiry import DAY_MS
 from sidecar.core.follower import epoch_demands
 from sidecar.core.instant import BootNs, Now, WallMs
@@ -20,6 +21,7 @@ from sidecar.core.lease import timing_check
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects import epoch, halt
 from sidecar.core.objects.halt import Order, OrderSet
+from sidecar.core.objects.signers import name_keys
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import effective_limits
@@ -64,6 +66,10 @@ class Change:
         """Names of all instances that report."""
         return [] if self.view is None else [one.instance for one in self.view.instances]
 
+    def name(self, keys: Sequence[str]) -> str:
+        """Return keys with the names of their holders."""
+        return name_keys(keys, self.current.body)
+
     def leaving(self, role: Role) -> list[str]:
         """Return the keys that can sign in a role now, and no longer could."""
         before = self.current.usable_keys(role, self.now).keys()
@@ -73,7 +79,7 @@ class Change:
 def list_effects(change: Change) -> list[Effect]:
     """Return the consequences that the signers should know of."""
     effects = [*_dates(change), *_roles(change), *_beats(change), *_quorum(change)]
-    effects += _limits(change)
+    effects += [*_limits(change), *_holders(change)]
     if change.view is None:
         return [*effects, *_unseen(change)]
     for check in (_log_keys, _epoch, _demands, _orders):
@@ -85,6 +91,32 @@ def unreadable_orders(orders: OrderSet, under: Trust, now: WallMs) -> list[Order
     """Return the orders that beats name, but that a sidecar starting with `under` can't verify."""
     pinned = replace(under, former={})
     return [one for one in orders.without_void(under).orders if not is_readable(one, pinned, now)]
+
+
+def new_features(current: Trust, later: Sequence[Trust]) -> list[readable.Feature]:
+    """Return the features that later documents use, and the current one does not."""
+    known = readable.features_in([canonical.dump(current.body)])
+    used = readable.features_in(canonical.dump(document.body) for document in later)
+    return [feature for feature in used if feature not in known]
+
+
+def _holders(change: Change) -> Iterator[Effect]:
+    for feature in new_features(change.current, [change.after]):
+        yield Effect(
+            f"{feature.name} need version {feature.since} of all sidecars and authorities; once "
+            "this document is published, you cannot downgrade them to an earlier version",
+            is_serious=False,
+        )
+    for role in (Role.ROOT, Role.EPOCH, Role.RESUME):
+        need, keys = change.after.role_keys(role).threshold, change.after.body.keys
+        held = Counter(keys[key].holder for key in change.after.usable_keys(role, change.now))
+        for holder, count in held.items():
+            if holder and count >= need > 1:
+                yield Effect(
+                    f"{holder} holds {count} {role.value} keys and {need} must sign, so this "
+                    "holder can sign alone",
+                    is_serious=False,
+                )
 
 
 def _dates(change: Change) -> Iterator[Effect]:
@@ -135,7 +167,7 @@ def _beats(change: Change) -> Iterator[Effect]:
         return
     running: set[str] = set() if view is None else {beat.issuer for beat in view.beats}
     staying = (running or set(change.current.usable_keys(Role.BEAT, change.now))) - set(leaving)
-    stopped = shorten_keys([key for key in leaving if key in running or not running])
+    stopped = change.name([key for key in leaving if key in running or not running])
     advice = (
         "publish new beat keys first (`epochgate trust rotate`), put them into the key files of "
         "the authorities, and only then revoke the old keys"
@@ -241,7 +273,7 @@ def _unseen(change: Change) -> Iterator[Effect]:
 
 def _log_keys(change: Change, view: FleetView) -> Iterator[Effect]:
     used = {beat.body.gov_log.origin.rpartition("/")[2] for beat in view.beats}
-    if keys := shorten_keys([key for key in change.leaving(Role.LOG) if key[:16] in used]):
+    if keys := change.name([key for key in change.leaving(Role.LOG) if key[:16] in used]):
         yield Effect(
             f"a running authority still uses log key {keys} and could not start again with it; put "
             "a new key into the file that keys.log names first"
@@ -336,7 +368,7 @@ def _orders(change: Change, view: FleetView) -> Iterator[Effect]:
         )
     if retired := [one for one in lost if one not in void]:
         sealed = (envelope.parse(one.raw, halt.MAX_BYTES) for one in retired)
-        keys = shorten_keys(sorted({key for one in sealed for key, _ in one.signatures}))
+        keys = change.name(sorted({key for one in sealed for key, _ in one.signatures}))
         yield Effect(
             f"{len(retired)} halts or clears lack signatures under version {after.version}, so "
             "sidecars that start with it would deny all requests (EG907); revoke the keys that "

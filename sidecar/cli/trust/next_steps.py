@@ -4,8 +4,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from sidecar.cli.output.next_command import format_command
-from sidecar.cli.output.trust_document import SHORT, shorten_keys
+from sidecar.cli.output.trust_document import SHORT
 from sidecar.config import units
+from sidecar.core.objects.signers import name_keys
 from sidecar.core.objects.trust import Role, Trust
 
 _AUTHORITY_ROLES = (Role.BEAT, Role.LOG, Role.WITNESS)
@@ -36,7 +37,7 @@ def finish_rotation(before: Trust, after: Trust) -> Iterator[str]:
             )
     replaceable: list[str] = []
     for name, keys in old_keys(before, after).items():
-        yield f"These old {name} keys stay valid: {shorten_keys(keys)}"
+        yield f"These old {name} keys stay valid: {name_keys(keys, after.body)}"
         need = after.role_keys(Role(name)).threshold
         if len(_joining(before, after, Role(name))) >= need:
             replaceable += keys
@@ -53,7 +54,8 @@ def finish_rotation(before: Trust, after: Trust) -> Iterator[str]:
 
 def undo(before: Trust, after: Trust) -> Iterator[str]:
     """Yield lines that say how to get back to the content of `before`."""
-    commands = [*_undo_keys(before, after), *_undo_values(before, after)]
+    commands = [*_undo_keys(before, after), *_undo_holders(before, after)]
+    commands += _undo_values(before, after)
     if commands:
         yield "To undo the changes, write this draft, then sign and publish it:"
         yield from (f"  {command}" for command in commands)
@@ -79,14 +81,26 @@ def _undo_keys(before: Trust, after: Trust) -> Iterator[str]:
             continue  # the role depends on its new keys now
         for key, public in before.keys[role].items():
             if key not in after.keys[role]:
+                holder = before.body.keys[key].holder
                 yield format_command(
-                    "trust", "add-key", "--role", role.value, "--new-key", public.hex()
-                )
+                    "trust", "add-key", "--role", role.value, "--new-key", public.hex(),
+                    *(("--holder", holder) if holder else ()),
+                )  # fmt: skip
         if (threshold := before.role_keys(role).threshold) != after.role_keys(role).threshold:
             yield format_command("trust", "set-threshold", "--role", role.value, threshold)
         added += [key for key in _joining(before, after, role) if key not in before.body.keys]
     if added:
         yield _revoke(added, "undone")
+
+
+def _undo_holders(before: Trust, after: Trust) -> Iterator[str]:
+    by_holder: dict[str | None, list[str]] = {}
+    for key, old in before.body.keys.items():
+        if key in after.body.keys and after.body.keys[key].holder != old.holder:
+            by_holder.setdefault(old.holder or None, []).append(key[:SHORT])
+    for holder, keys in by_holder.items():
+        name = ("--remove",) if holder is None else ("--name", holder)
+        yield format_command("trust", "set-holder", *keys, *name)
 
 
 def _undo_values(before: Trust, after: Trust) -> Iterator[str]:

@@ -28,7 +28,7 @@ from sidecar.cli.options.peer_options import (
 )
 from sidecar.cli.output import console, questions, trust_document
 from sidecar.cli.output.console import CliError
-from sidecar.cli.trust import document_files, effects, fleet_view, next_steps, preview
+from sidecar.cli.trust import document_files, effects, fleet_view, next_steps, old_readers, preview
 from sidecar.cli.trust.document_files import read_draft
 from sidecar.config import read
 from sidecar.core.instant import WallMs
@@ -70,11 +70,12 @@ Example:
 @click.option("--merge", "copies", multiple=True, type=FILE,
               help="Copy of the draft that was signed elsewhere. The command adds the signatures "
                    "in this copy to DRAFT. Can be repeated.")  # fmt: skip
+@old_readers.FORCE
 @questions.YES
 @output_option
 def sign(
     *, file: Path, previous: Path | None, config: Path | None, peers: tuple[str, ...],
-    keys: tuple[str, ...], copies: tuple[Path, ...], yes: bool, output: str,
+    keys: tuple[str, ...], copies: tuple[Path, ...], force: bool, yes: bool, output: str,
 ) -> None:  # fmt: skip
     """Sign the draft of a trust document.
 
@@ -96,6 +97,7 @@ def sign(
         draft = _merge(current, draft, copies, now)
         signers = _choose_signers(current, draft, load_keys(keys), now)
         shown = preview.look(target, current, trust_draft.check(current, draft))
+        shown = old_readers.check(shown, target, [shown.change.after], force=force)
         if output != "json":
             trust_document.print_changes(current.body, draft.body)
             console.print_text()
@@ -119,7 +121,7 @@ def sign(
         )
         return
     console.print_text(f"signed: version {draft.body.version}, {draft.sha256}")
-    trust_document.print_tallies(sides)
+    trust_document.print_tallies(sides, current.body, draft.body)
     trust_option = ("--trust", previous) if peers else ()
     command = next_steps.publish_command(file, *trust_option, has_peers=target is not None)
     send = f"next: send {file} to the holders of the keys that may still sign"
@@ -176,11 +178,13 @@ def _is_from_context(parameter: str) -> bool:
               help="Whether to write the new version to the trust file on this machine. The "
                    "previous content is kept as trust-N.json.  [default: only if the file comes "
                    "from a context]")  # fmt: skip
+@old_readers.FORCE
 @questions.YES
 @output_option
 def publish(
-    *, options: PeerOptions, files: tuple[Path, ...], update: bool | None, yes: bool, output: str
-) -> None:
+    *, options: PeerOptions, files: tuple[Path, ...], update: bool | None, force: bool, yes: bool,
+    output: str,
+) -> None:  # fmt: skip
     """Publish the signed trust document in FILE to the peers.
 
     The command first shows what would stop working. You can publish several versions at once. Give
@@ -205,6 +209,7 @@ def publish(
     shown = preview.look(target, current, last if is_new else current)
     _check_unexpired(last, shown.change, files[-1])
     if is_new:
+        shown = old_readers.check(shown, target, chain, force=force)
         shown.confirm("Publish", yes=yes)
     else:
         console.print_text(f"note: version {current.version} is already in force", err=True)
