@@ -23,7 +23,9 @@ export function h(tag, attributes, ...children) {
     else if (name === "style") for (const key in value) element.style.setProperty(key, value[key]);
     else element.setAttribute(name, value === true ? "" : visible(value));
   }
-  for (const node of toNodes(children)) element.append(node);
+  const nodes = toNodes(children);
+  for (const node of nodes) element.append(node);
+  element.hasHandlers = element.handlers || nodes.some((node) => node.hasHandlers);
   return element;
 }
 
@@ -44,12 +46,12 @@ export function render(parent, ...children) {
 
 function updateChildren(parent, wanted) {
   const present = [...parent.childNodes];
-  const byKey = new Map(present.map((old) => [old.dataset?.key, old]));
+  const keyOf = (node) => node?.getAttribute?.("data-key") ?? null;
   const unused = new Set(present);
   const nodes = wanted.map((node, index) => {
-    const key = node.dataset?.key;
-    const old = key === undefined || present[index]?.dataset?.key === key ? present[index] : byKey.get(key);
-    if (old?.nodeName !== node.nodeName || old.dataset?.key !== key || !unused.delete(old)) return node;
+    const key = keyOf(node);
+    const old = key === null || keyOf(present[index]) === key ? present[index] : present.find((one) => keyOf(one) === key);
+    if (old?.nodeName !== node.nodeName || keyOf(old) !== key || !unused.delete(old)) return node;
     if (old.nodeType !== Node.TEXT_NODE) updateElement(old, node);
     else if (old.data !== node.data) old.data = node.data;
     return old;
@@ -65,7 +67,10 @@ function updateChildren(parent, wanted) {
 
 const SET_BY_VISITOR = new Set(["open", "data-copied"]);
 
-function updateElement(old, node) {
+/** Makes an element of the page equal to a new one. */
+export function updateElement(old, node) {
+  if (!old.hasHandlers && !node.hasHandlers && old.isEqualNode(node)) return;
+  old.hasHandlers = node.hasHandlers;
   for (const name of old.getAttributeNames()) {
     if (!node.hasAttribute(name) && !SET_BY_VISITOR.has(name)) old.removeAttribute(name);
   }

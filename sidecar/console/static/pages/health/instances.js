@@ -2,7 +2,7 @@
 
 import { go, link, params } from "../../lib/address.js";
 import { isStale, sources } from "../../lib/api.js";
-import { h, render } from "../../lib/dom.js";
+import { h, render, updateElement } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
 import { badge, command, mark, part, table, time } from "../../lib/parts.js";
 
@@ -78,7 +78,7 @@ function asServices(rows) {
       summary(one.members), bar(one), [...new Set(one.members.flatMap((row) => row.cause ?? []))].join(", ")));
 }
 
-/** Fills the place that `instances` has left. Only changed squares are created again. */
+/** Fills the place that `instances` has left. Only changed squares are touched. */
 export function drawSquares(root, all) {
   const field = root.querySelector(".field");
   if (!field) return;
@@ -90,20 +90,22 @@ export function drawSquares(root, all) {
   const { instance: chosen, ...query } = params();
   const start = link("health", { ...query, instance: "x" }).slice(0, -1);
   field.querySelectorAll(".cells").forEach((cells, index) => {
-    const old = [...cells.children];
+    let before = cells.firstChild;
     for (const row of isNamed ? services[index][1] : services.flatMap(([, members]) => members)) {
+      const title = `${row.name}: ${row.cause ?? row.state} ${row.notes}`;
+      const drawn = title + row.kind + start + (row.name === chosen);
+      const square = before ?? cells.appendChild(h("a"));
+      before = square.nextSibling;
+      if (square.drawn === drawn) continue;
+      square.drawn = drawn;
       // The keyboard reaches only the squares that need attention. The table has all.
-      const attributes = {
+      updateElement(square, h("a", {
         href: start + row.name, "data-is": look(row), "aria-current": row.name === chosen && "true",
-        title: `${row.name}: ${row.cause ?? row.state} ${row.notes}`,
-        tabindex: !row.cause && -1, "aria-hidden": !row.cause && "true",
-      };
-      const [before, drawn] = [old.shift(), Object.values(attributes).join()];
-      if (before?.drawn === drawn) continue;
-      cells.insertBefore(Object.assign(h("a", attributes), { drawn }), before ?? null);
-      before?.remove();
+        title, tabindex: !row.cause && -1, "aria-hidden": !row.cause && "true",
+      }));
     }
-    for (const square of old) square.remove();
+    while (before?.nextSibling) before.nextSibling.remove();
+    before?.remove();
   });
 }
 

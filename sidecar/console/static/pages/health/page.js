@@ -26,7 +26,7 @@ export function mount(root, signal) {
     state[key] = await getJson(`health/${key}`, query, signal)
       .then(use, ({ message }) => ({ ...query, error: message }));
     loading.delete(key);
-    redraw();
+    if (key !== "history" || isStale()) redraw(); // otherwise the next update draws it
   }
 
   function update() {
@@ -54,13 +54,14 @@ export function mount(root, signal) {
   subscribe("health", (value) => {
     if (value.at_ms !== newest?.at_ms) lastRead = value;
     newest = value;
-    checks.beats(value.authorities);
-    update();
+    // The page is drawn once for both, unless verifying takes long.
+    Promise.race([checks.beats(value.authorities), new Promise((go) => setTimeout(go, 50))]).then(update);
   }, signal);
   const loadHistory = () => load("history", {}, ({ samples }) => (state.samples = samples));
   let ticks = 0;
   const timer = setInterval(() => {
-    if (!isStale() && state.rows?.some((row) => hasEnded(row, serverNow() - newest.at_ms)) !== false) redraw();
+    const ageMs = serverNow() - newest?.at_ms;
+    if (!isStale() && state.rows?.some((row) => hasEnded(row, ageMs)) !== false) redraw();
     if (++ticks % (state.samples.length ? 20 : 4) === 0 && !document.hidden) loadHistory();
   }, 250);
   signal.addEventListener("abort", () => clearInterval(timer));
