@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Protocol
 
 from sidecar import __version__, clock
-from sidecar.config import check
+from sidecar.config import check, fingerprint
 from sidecar.config.read import Loaded
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
@@ -145,9 +145,9 @@ class ControlPlane:
             self.data_plane.worker_faults(),
             [sink.name for sink in self.sinks.sinks if sink.behind],
         )
-        if self.parts.config.proxy.mirror:
-            return replace(status, counters={**status.counters, "mirror": 1})
-        return status
+        mirror = {"mirror": 1} if self.parts.config.proxy.mirror else {}
+        digest_key = self.parts.audit_log.key_counters
+        return replace(status, counters={**status.counters, **mirror, **digest_key})
 
     def render_metrics(self, accept: str) -> tuple[bytes, str]:
         """Return the response to /metrics and its media type."""
@@ -271,7 +271,7 @@ def _build(
     own_log = audit_log.open_audit_log(
         replace(config.audit, dir=config.audit.dir / log_name), keys,
         checkpoint.origin(trust.domain, name), gate, log,
-        state_dir=config.state_dir, trust=trust.sha256,
+        state_dir=config.state_dir, trust=trust.sha256, **fingerprint.recorded(loaded.origins),
     )  # fmt: skip
     opened.callback(own_log.journal.close)
     metrics.audit = lambda: own_log.sequencer.gauges
