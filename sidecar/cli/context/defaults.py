@@ -65,6 +65,11 @@ _GOVERNANCE = (
     replace(_TRUST, only_with=("--dir",)),
     Default("--url", lambda values: values.public_url, unless=("--dir", "--config")),
 )
+# For `governance_options`. A user who names a trust document may be looking at another fleet.
+_RECORDS_OF_AUTHORITY = (
+    Default("--governance", lambda values: values.governance_folder, unless=("--trust",)),
+    replace(_TRUST, unless=()),
+)
 
 DEFAULTS: Mapping[str, Sequence[Default]] = {
     "check": (

@@ -8,6 +8,7 @@ from functools import cached_property
 from pathlib import Path
 
 from sidecar import saved_text, signer
+from sidecar.authority import state_file
 from sidecar.cli.context.folder import Context, SigningRole
 from sidecar.cli.http_client import local_url
 from sidecar.cli.output import console
@@ -60,6 +61,12 @@ class Values:
     def audit_folder(self) -> Path | None:
         """The audit log of the sidecar."""
         return None if self._sidecar is None else self._sidecar.audit.dir
+
+    @property
+    def governance_folder(self) -> Path | None:
+        """The state folder of the authority, if the authority has run on this machine."""
+        folder = self._authority.state_dir
+        return folder if os.access(folder / state_file.FILE, os.R_OK) else None
 
     @property
     def new_keys_folder(self) -> Path | None:
