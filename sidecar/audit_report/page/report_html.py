@@ -1,0 +1,71 @@
+"""Writes `report.html`: one file without scripts, which loads nothing."""
+
+import base64
+import hashlib
+from pathlib import Path
+
+from sidecar.audit_report.document import Report
+from sidecar.audit_report.page import (
+    changes,
+    decisions,
+    governed,
+    limits,
+    logs,
+    markup,
+    parts,
+    requirements,
+    stops,
+    subject,
+    summary,
+    timeline,
+    words,
+)
+from sidecar.audit_report.page.markup import Content, Html, element
+
+_STYLE = Path(__file__).with_name("report.css")
+
+
+def render(report: Report) -> str:
+    """Return the page. The same report always gives the same text."""
+    numbers = parts.LogNumbers(log.name for log in logs.in_order(report.logs)[: logs.LOGS_MAX])
+    replay = report.governed.replay if report.subject is None else None
+    sections: dict[int, Html | None] = {
+        1: logs.render(report.logs, numbers),
+        2: governed.render(report.governed),
+        3: decisions.render(report.decisions, replay, numbers),
+        4: report.stops and stops.render(report.stops, numbers),
+        5: report.changes and changes.render(report.changes, numbers),
+        6: limits.render(report.not_proved, numbers),
+        7: report.requirements and requirements.render(report.requirements, numbers),
+    }
+    links = [
+        report.subject and element("a", {"href": "#person"}, subject.TITLE),
+        *(
+            element("a", {"href": f"#section-{number}"}, f"{number} {parts.TITLES[number]}")
+            for number, section in sections.items()
+            if section
+        ),
+    ]
+    content: list[Content] = [
+        summary.render(report),
+        element("nav", {"aria-label": "Contents"}, element("b", None, "Contents"), links),
+        report.subject and subject.render(report.subject),
+        timeline.render(report, numbers),
+        summary.all_findings(report.summary),
+        sections.values(),
+        element("p", "end", "End of the report. report.json contains the same facts for programs."),
+    ]
+    return markup.document(_head(report), element("main", None, content))
+
+
+def _head(report: Report) -> Content:
+    # The foot of each printed page. It contains only a time, so it needs no escaping for CSS.
+    foot = f"Epochgate audit report, made on {words.time(report.summary.made_at_ms)} UTC"
+    style = f'\n{_STYLE.read_text("utf-8")}@page {{ @bottom-left {{ content: "{foot}"; }} }}\n'
+    digest = base64.b64encode(hashlib.sha256(style.encode()).digest()).decode()
+    policy = f"default-src 'none'; style-src 'sha256-{digest}'; base-uri 'none'; form-action 'none'"
+    return [
+        element("meta", {"http-equiv": "Content-Security-Policy", "content": policy}),
+        element("title", None, f"{summary.title(report)}, {words.period(report.summary.period)}"),
+        element("style", None, Html(style)),
+    ]

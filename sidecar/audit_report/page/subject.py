@@ -1,0 +1,66 @@
+"""The section of a report about one person: each of their requests."""
+
+from sidecar.audit_report.page import parts, words
+from sidecar.audit_report.page.markup import Content, Html, element
+from sidecar.audit_report.subject.section import Section, SubjectRequest
+from sidecar.core.reason import BY_CODE
+
+REQUESTS_MAX = 5000
+TITLE = "Requests of this person"
+
+_TERMS = (
+    "The logs do not contain the name of the person, but a *subject digest*: a fingerprint that "
+    "the operator calculates from the name with a secret key. A *proof* is a file that shows that "
+    "a record is part of a signed log, without showing the records of other people. It cannot show "
+    "that no record was left out."
+)
+
+
+def render(section: Section) -> Html:
+    """Return the section."""
+    lead = (
+        f"The search covered {words.plural(section.searched_requests, 'request')}, and found "
+        f"{len(section.requests):,} of this person."
+    )
+    if section.without_subject:
+        unnamed = words.plural(section.without_subject, "request does", "requests do")
+        lead += f" {unnamed} not say who asked, and could be from this person too."
+    headings = ("<Time", "Request", "Decision", "Rules", "Proof")
+    return element(
+        "section",
+        {"id": "person"},
+        element("h2", None, TITLE),
+        element("p", "lead", lead),
+        parts.explanation(_TERMS),
+        parts.facts(("Subject digest", parts.code(section.digest))),
+        parts.table(headings, section.requests, _row, most=REQUESTS_MAX),
+    )
+
+
+def _row(request: SubjectRequest) -> list[Content]:
+    reason = BY_CODE.get(request.reason or "")
+    is_observed = request.decision not in ("permitted", "denied")
+    end = request.end + (f", status {request.status}" if request.status else "")
+    return [
+        parts.time(request.at_ms),
+        parts.lines(
+            parts.code(f"{request.method} {request.path}"),
+            request.requested_model and parts.small("model ", parts.code(request.requested_model)),
+            parts.small("ID ", parts.code(request.decision_id)),
+        ),
+        parts.lines(
+            parts.label(request.decision, "warning" if is_observed else "plain"),
+            request.reason and parts.small(f"{reason.title} ({reason.code})" if reason else request.reason),
+            request.end != "denied" and parts.small(end),
+        ),
+        parts.lines(
+            "no epoch" if request.epoch is None else f"Epoch {request.epoch}",
+            request.rule and parts.small(f"rule {request.rule}"),
+            request.policy_sha256 and parts.small("policy ", parts.digest(request.policy_sha256)),
+        ),
+        parts.lines(
+            parts.label("verified", "plain") if request.is_proved else parts.label("not proved", "fault"),
+            request.problem and parts.small(request.problem),
+            *(parts.small(parts.code(file)) for file in request.proofs),
+        ),
+    ]  # fmt: skip

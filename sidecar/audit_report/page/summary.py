@@ -1,0 +1,116 @@
+"""The first page: the verdict, the findings, and the questions of an auditor with their answers."""
+
+from collections.abc import Sequence
+
+from sidecar.audit_report.document import Finding, Report, Summary
+from sidecar.audit_report.page import parts, questions, words
+from sidecar.audit_report.page.markup import Content, Html, element
+from sidecar.audit_report.page.parts import Tone
+
+FINDINGS_MAX = 6  # so that the first page fits on one sheet
+FINDING_MAX = 190  # characters
+
+_TERMS = (
+    "Epochgate is a *gate* (also called a sidecar) in front of an AI service. It permits or denies "
+    "each request, and records this in a signed *log*. An *epoch* is a numbered set of rules that "
+    "key holders have signed. In *observe mode*, the gate lets through what the rules deny. A "
+    "*halt* is a signed order to stop. All times are in UTC."
+)
+_VERDICTS = {
+    "complete": "The logs are complete.",
+    "not complete": "The logs are not complete.",
+    "not provable": "It cannot be proved that the logs are complete.",
+}
+_TONES: dict[str, Tone] = {"fault": "fault", "warning": "warning", "note": "plain"}
+
+
+def title(report: Report) -> str:
+    """Return the name of the document."""
+    kind = "Audit report" if report.subject is None else "Audit report about one person"
+    return f"{kind}: {report.summary.domain}" if report.summary.domain else kind
+
+
+def render(report: Report) -> Html:
+    """Return the first page."""
+    summary = report.summary
+    made = (
+        f"Made on {words.time(summary.made_at_ms)} with Epochgate {summary.version} by somebody "
+        "who says it is ",
+        parts.quote(words.shortened(summary.made_by, 80)),
+        ".",
+    )
+    return element(
+        "section",
+        {"id": "summary"},
+        element("h1", None, title(report)),
+        parts.paragraph(element("b", None, f"Period: {words.period(summary.period)}")),
+        element("p", "soft", made),
+        element(
+            "div",
+            f"verdict {parts.VERDICT_TONES.get(summary.verdict, 'fault')}",
+            element("strong", None, _VERDICTS[summary.verdict]),
+            parts.paragraph(" ".join(words.shortened(one, 300) for one in summary.sentences[1:])),
+        ),
+        parts.explanation(_TERMS),
+        element("h2", None, "Findings"),
+        _first_findings(summary),
+        element("h2", None, "Questions and answers"),
+        element(
+            "div",
+            "questions",
+            parts.table(
+                ("Question", "Answer", "#Section"), list(questions.answers(report).items()), _answer
+            ),
+        ),
+    )
+
+
+def all_findings(summary: Summary) -> Content:
+    """Return the list of all findings, unless the first page shows each of them in full."""
+    return _is_cut(summary) and element(
+        "section",
+        {"id": "findings"},
+        element("h2", None, "All findings"),
+        _table(summary.findings, None, summary.findings_left_out),
+    )
+
+
+def _is_cut(summary: Summary) -> bool:
+    findings = summary.findings
+    is_long = any(len(finding.text) > FINDING_MAX for finding in findings)
+    return is_long or len(findings) + summary.findings_left_out > FINDINGS_MAX
+
+
+def _first_findings(summary: Summary) -> Content:
+    findings = summary.findings
+    if not findings:
+        return parts.paragraph("There are no findings.")
+    # The first finding of each kind goes first, so that many of one kind cannot hide another.
+    first = {(one.level, one.kind): index for index, one in reversed(list(enumerate(findings)))}
+    chosen = list(dict.fromkeys([*sorted(first.values()), *range(len(findings))]))[:FINDINGS_MAX]
+    total = len(findings) + summary.findings_left_out
+    link = element("a", {"href": "#findings"}, "All findings")
+    more = f"These are {len(chosen)} of {total:,} findings. " * (total > len(chosen))
+    return [
+        _table([findings[index] for index in sorted(chosen)], FINDING_MAX, 0),
+        _is_cut(summary) and element("p", "left-out", more, link, " follow after the time line."),
+    ]
+
+
+def _table(findings: Sequence[Finding], most: int | None, not_stored: int) -> Content:
+    def cells(finding: Finding) -> list[Content]:
+        return [
+            parts.label(finding.level, _TONES[finding.level]),
+            words.shortened(finding.text, most or len(finding.text)),
+            finding.at_ms is not None and parts.time(finding.at_ms),
+            parts.section_link(finding.section),
+        ]
+
+    headings = ("<Level", "Finding", "<Time", "#Section")
+    return parts.table(headings, findings, cells, most=1000, not_stored=not_stored)
+
+
+def _answer(row: tuple[str, questions.Answer]) -> list[Content]:
+    question, (word, tone, text, section) = row
+    result = word and [parts.label(word + "." * (tone == "plain"), tone), " "]
+    return [question, [result, text], section is not None and parts.section_link(section)]
