@@ -10,6 +10,7 @@ from urllib.parse import parse_qs
 from aiohttp import web
 
 from sidecar.console import STATIC
+from sidecar.console.server import preloads
 from sidecar.console.server.answers import ApiError
 from sidecar.console.server.headers import security_headers
 
@@ -50,6 +51,7 @@ def routes(on_page: Sequence[Callable[[], None]] = ()) -> list[web.RouteDef]:
         for path in STATIC.rglob("*")
         if path.suffix in _TYPES
     }
+    links = {path: preloads.link_header(path.removeprefix("/")) for path in PAGES}
 
     async def static(request: web.Request) -> web.Response:
         path = files.get(request.match_info["file"])
@@ -60,7 +62,9 @@ def routes(on_page: Sequence[Callable[[], None]] = ()) -> list[web.RouteDef]:
     async def page(request: web.Request) -> web.Response:
         for prepare in on_page:
             prepare()
-        return _file(request, STATIC / "index.html", "text/html")
+        response = _file(request, STATIC / "index.html", "text/html")
+        response.headers["Link"] = links[request.path]
+        return response
 
     async def first_page(_: web.Request) -> web.Response:
         return web.Response(status=302, headers={"Location": "health"})
