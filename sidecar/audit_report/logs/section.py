@@ -100,6 +100,7 @@ class Log(msgspec.Struct, frozen=True, kw_only=True):
         key: The verifier key that the checkpoint was checked with.
         size: Number of records up to the end or the first fault, including pruned ones.
         pruned: Number of pruned records that none of the copies contains.
+        pruned_end: Index after the last of these pruned records.
         checkpoint_size: Number of records under the newest valid checkpoint, or None.
         checkpoint_root: Root in this checkpoint, hex.
         records: Number of records in the period.
@@ -120,6 +121,7 @@ class Log(msgspec.Struct, frozen=True, kw_only=True):
     key_source: KeySource = "none"
     size: int = 0
     pruned: int = 0
+    pruned_end: int = 0
     checkpoint_size: int | None = None
     checkpoint_root: str | None = None
     witnesses: tuple[Witness, ...] = ()

@@ -1,0 +1,143 @@
+"""What the records of the authorities say about the logs that must exist, arranged by log."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from sidecar.audit_report.governance import Governance
+from sidecar.audit_report.logs.remembered import Remembered
+from sidecar.audit_report.logs.section import Span
+from sidecar.audit_report.period import Period
+from sidecar.audit_report.wording import counted, time_text
+from sidecar.authority.instances.day_list import ListedInstance
+from sidecar.core.issuer import governance as governance_log
+from sidecar.core.log.note import NoteKey
+from sidecar.core.objects.trust import Role
+
+SOURCE = "the list of instances"
+# An authority begins its list within this time after its start, and ends it as long before its
+# stop. The peers keep the reports of that time until an authority has read them.
+_START_MAX_MS = 10_000
+_NEVER = 2**63
+
+
+@dataclass(frozen=True, slots=True)
+class ListedLog:
+    """One log in the lists.
+
+    Attributes:
+        keys: Its key; there are several only if the lists contradict each other.
+        reported: The first and the last report of its instance, in the lists that were read.
+        heads: Its last checkpoint in each of these lists.
+    """
+
+    instance: str
+    service: str
+    version: str
+    keys: tuple[NoteKey, ...]
+    reported: Span
+    heads: tuple[Remembered, ...]
+
+    @property
+    def current_ms(self) -> int:
+        """The last time at which the authority knew the size of the log."""
+        return max(head.current_ms or 0 for head in self.heads)
+
+
+class Listing:
+    """The lists of instances of a domain.
+
+    Attributes:
+        logs: The listed logs by their origin, also those of other times than the period.
+        covered: The times in which an authority read the reports, in order.
+        faults: Why the lists of the period cannot be relied on, one sentence each.
+        witnesses: The witnesses of all trust documents, each with the end of its key.
+    """
+
+    def __init__(self, governance: Governance, period: Period) -> None:
+        assert governance.trust is not None, "nothing is verified without a trust document"
+        self._governance = governance
+        lists = governance.instances
+        self.domain = governance.trust.domain
+        self.has_folders = bool(governance.folders)
+        self.logs = _by_origin(lists.entries)
+        self.covered = tuple(Span(span.since_ms, span.until_ms) for span in lists.covered)
+        self.faults = [*lists.faults_during(period), *governance.faults]
+        self.faults += [
+            f"the list of instances was full at {time_text(one.since_ms)}, and left out "
+            f"{counted(one.count, 'instance')}, such as {', '.join(one.names[:3])}"
+            for one in lists.surplus_during(period)
+        ]
+        self.witnesses = {
+            key: end_ms
+            for document in governance.history.chain
+            for key, end_ms in document.witnesses.keys.items()
+        }
+
+    def was_stopped(self, first_ms: int, last_ms: int) -> bool:
+        """Return whether the governance logs show that no authority ran in an uncovered time."""
+        if self._governance.faults or not self._has_all_authorities(first_ms, last_ms):
+            return False
+        for start_ms, stop_ms in self._runs():
+            listed = [
+                span
+                for span in self.covered
+                if start_ms <= span.last_ms and span.first_ms <= stop_ms
+            ]
+            if start_ms >= last_ms or stop_ms <= first_ms:
+                continue
+            is_starting = listed and last_ms <= listed[0].first_ms <= start_ms + _START_MAX_MS
+            is_stopping = listed and stop_ms - _START_MAX_MS <= listed[-1].last_ms <= first_ms
+            if not (is_starting or is_stopping):
+                return False
+        return True
+
+    def _runs(self) -> Iterator[tuple[int, int]]:
+        """Yield from when to when each authority process can have run."""
+        for log in self._governance.logs:
+            start_ms = None
+            for record in log.records:
+                if record.type in ("start", "stop"):
+                    if start_ms is not None:
+                        yield start_ms, record.ts
+                    start_ms = record.ts if record.type == "start" else None
+            if start_ms is not None:
+                yield start_ms, _NEVER
+
+    def _has_all_authorities(self, first_ms: int, last_ms: int) -> bool:
+        """Return whether the folders have the first log of each log key of that time."""
+        governance, chain = self._governance, self._governance.history.chain
+        if chain[0].version > 1 and first_ms < chain[0].body.issued_at:
+            return False
+        keys = {
+            governance_log.key_name(log.key.name)
+            for log in governance.logs
+            if log.key and log.records and governance_log.generation(log.key.name) == 1
+        }
+        ends = [*(document.body.issued_at for document in chain[1:]), _NEVER]
+        return all(
+            all(key.startswith(tuple(keys)) for key in document.keys[Role.LOG])
+            for document, end_ms in zip(chain, ends, strict=True)
+            if document.body.issued_at < last_ms and first_ms < end_ms
+        )
+
+
+def _by_origin(entries: Sequence[ListedInstance]) -> dict[str, ListedLog]:
+    logs: dict[str, ListedLog] = {}
+    for entry in sorted(entries, key=lambda entry: entry.last_report_ms):
+        for log in entry.logs:
+            head = Remembered(
+                SOURCE, "checkpoint", log.origin, log.size, bytes.fromhex(log.root),
+                seen_ms=log.seen_ms, current_ms=entry.last_report_ms,
+            )  # fmt: skip
+            keys, first_ms = [entry.log_key(log)], entry.first_report_ms
+            heads = [head]
+            if (known := logs.get(log.origin)) is not None:
+                keys, first_ms = [*known.keys, *keys], min(first_ms, known.reported.first_ms)
+                heads = [*known.heads, head]
+                if ((before := heads[-2]).size, before.digest) == (head.size, head.digest):
+                    heads[-2:] = [replace(before, current_ms=head.current_ms)]
+            logs[log.origin] = ListedLog(
+                entry.instance, entry.service, entry.version, tuple(dict.fromkeys(keys)),
+                Span(first_ms, entry.last_report_ms), tuple(heads),
+            )  # fmt: skip
+    return logs
