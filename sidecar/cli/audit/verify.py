@@ -1,0 +1,177 @@
+"""`epochgate audit verify`: check that logs are unchanged, and complete for a period."""
+
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import click
+import msgspec
+from click.core import ParameterSource
+
+from sidecar.audit.format import checkpoints, segments
+from sidecar.audit.read import journal_set
+from sidecar.audit.read.journal_set import NoLogError
+from sidecar.audit.read.verifier import JournalFault, VerificationReport
+from sidecar.audit_report.logs.collector import Collector
+from sidecar.audit_report.logs.section import Section
+from sidecar.audit_report.period import Period
+from sidecar.cli.audit import verification_output
+from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
+from sidecar.cli.options.governance_options import GovernanceOptions, governance_options
+from sidecar.cli.options.journal_options import (
+    KEY_FILE,
+    KEYS,
+    progress_reporter,
+    read_log_keys,
+    read_stored_key,
+)
+from sidecar.cli.options.period_options import period_options
+from sidecar.cli.options.remembered_options import RememberedOptions, remembered_options
+from sidecar.cli.output import console
+from sidecar.cli.output.console import OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
+from sidecar.config import read
+from sidecar.core.log.note import NoteKey
+
+EXAMPLES = """\b
+Examples:
+  epochgate audit verify AUDIT_FOLDER --key-file LOG_KEY_FILE
+  epochgate audit verify AUDIT_FOLDER --governance GOVERNANCE_FOLDER --trust trust.json --since 1h
+  epochgate audit verify AUDIT_FOLDER --remembered proof.json
+"""
+STORED_KEY = (
+    f"the key: {checkpoints.VKEY} is stored in the same folder, so an attacker could have "
+    "replaced both; use --key or --governance"
+)
+# With one of these options, the user asks whether the logs are complete.
+_QUESTIONS = ("since", "until", "governance_folders", "remembered_paths", "config")
+_STATUS = {
+    "verified": OK, "failed": VERIFICATION_FAILED, "unverifiable": UNVERIFIABLE,
+    "complete": OK, "not complete": VERIFICATION_FAILED, "not provable": UNVERIFIABLE,
+}  # fmt: skip
+
+
+@click.command(epilog=EXAMPLES)
+@click.argument("logs", type=EXISTING_FOLDER, nargs=-1, required=True)
+@period_options
+@governance_options
+@remembered_options
+@KEYS
+@KEY_FILE
+@text_output_option
+def verify(
+    *,
+    logs: tuple[Path, ...],
+    period: Period,
+    governance: GovernanceOptions,
+    remembered: RememberedOptions,
+    keys: tuple[str, ...],
+    key_file: Path | None,
+    output: str,
+) -> None:
+    """Verify the audit logs in the folders LOGS, and say whether they are complete.
+
+    The command finds journals and exports at any depth, and checks each record with the hash chain
+    and the signed checkpoint. Copies of one log count once, and must agree with each other.
+
+    A log that was removed, or replaced by an older copy, leaves no trace in the other files. To
+    detect this, use --governance, because the authority keeps a signed list of all instances with
+    their keys and last checkpoints. You can also give remembered checkpoints, or the keys of all
+    logs. The output ends with the verdict: complete, not complete or not provable.
+
+    Exit status 80: a log was changed or is damaged. 81: no error was found, but there is no signed
+    checkpoint to verify a log with. If you use --since, --until, --governance, --remembered or
+    --config, the status is also 80 for `not complete` and 81 for `not provable`.
+    """
+    context = click.get_current_context()
+    is_asked = ParameterSource.COMMANDLINE in map(context.get_parameter_source, _QUESTIONS)
+    log_keys = read_log_keys(keys, key_file)
+    if governance.trust_file is None and remembered.config is not None:
+        config = read.read_authority(remembered.config, os.environ, files=False).config
+        governance = replace(governance, trust_file=config.trust_file)
+    # These come first, so that the logs of a running fleet are at least as new.
+    recorded, known = governance.load(period), remembered.read()
+    can_miss = bool(known) or len(log_keys) > 1 or (is_asked and bool(governance.folders))
+    folders = _find_logs(logs, can_miss=can_miss)
+    collector = Collector(folders, period, recorded, remembered=known, keys=log_keys)
+    reports = _read_logs(collector, has_keys=bool(log_keys))
+    console.show_progress("")
+    section = collector.section()
+    if log_keys:
+        _check_keys(collector, reports, log_keys, logs[0])
+    if not recorded.instances.covered:
+        _check_siblings(logs, reports)
+    named = {_name(folder, logs): (folder, reports[folder]) for folder in sorted(reports)}
+    if output == "json":
+        verdict = {"verdict": section.verdict, "completeness": msgspec.to_builtins(section)}
+        console.print_json(verification_output.reports_json(named) | verdict)
+    else:
+        verification_output.print_all(named, section, period)
+    context.exit(_exit_status(reports, section, is_asked=is_asked))
+
+
+def _find_logs(arguments: Sequence[Path], *, can_miss: bool) -> list[Path]:
+    """Return the log folders. A folder may be empty only if its logs can be named as missing."""
+    folders: list[Path] = []
+    for argument in arguments:
+        try:
+            folders += journal_set.find_all([argument])
+        except NoLogError as error:
+            if not can_miss:
+                raise CliError(f"{argument}: {error.strerror}", UNVERIFIABLE) from None
+            console.print_text(f"warning: {argument}: contains no audit log", err=True)
+    return folders
+
+
+def _read_logs(collector: Collector, *, has_keys: bool) -> dict[Path, VerificationReport]:
+    reports: dict[Path, VerificationReport] = {}
+    for log in collector.logs:
+        _, source = collector.key_of(log)
+        if source == "none" and not has_keys:
+            read_stored_key(log.last_folder)  # explains a file that contains no key
+        results = collector.read(log, progress=progress_reporter())
+        for copy, report in zip(log.copies, results, strict=True):
+            report.unchecked += [STORED_KEY] * (source == "folder of the log")
+            reports[copy.folder] = report
+    return reports
+
+
+def _check_keys(
+    collector: Collector, reports: dict[Path, VerificationReport], keys: Sequence[NoteKey],
+    first: Path,
+) -> None:  # fmt: skip
+    """Add a fault for each log without a key, and for each key without a log."""
+    if len(reports) == len(keys) == 1 and not journal_set.claimed_name(next(iter(reports))):
+        return  # without a checkpoint, the log has no name to compare
+    for log in collector.logs:
+        for copy in log.copies if collector.key_of(log)[0] is None else ():
+            why = f"contains the log {copy.origin or '?'}: no key was given for it"
+            report = reports[copy.folder]
+            report.fault = report.fault or JournalFault(None, copy.shown, why)
+    for name in sorted({key.name for key in keys} - {log.name for log in collector.logs}):
+        why = f"a key for the log {name} was given, but no folder contains this log"
+        report = reports.setdefault(max(reports, default=first), VerificationReport())
+        report.fault = report.fault or JournalFault(None, str(first), why)
+
+
+def _check_siblings(arguments: Sequence[Path], reports: Mapping[Path, VerificationReport]) -> None:
+    """Add a fault if two journals of one sidecar are the same log, because one replaced another."""
+    for argument in arguments:
+        journal_set.report_duplicates({
+            folder: reports[folder]
+            for folder in journal_set.find(argument)
+            if folder in reports and not segments.is_export(folder)
+        })  # fmt: skip
+
+
+def _name(folder: Path, arguments: Sequence[Path]) -> str:
+    return str(folder.relative_to(arguments[0]) if len(arguments) == 1 else folder)
+
+
+def _exit_status(
+    reports: Mapping[Path, VerificationReport], section: Section, *, is_asked: bool
+) -> int:
+    words = [verification_output.result_word(report) for report in reports.values()]
+    is_changed = any(one.kind in ("contradicted", "two histories") for one in section.reasons)
+    statuses = {_STATUS[word] for word in (*words, *[section.verdict] * (is_asked or is_changed))}
+    return min(statuses - {OK}, default=OK)
