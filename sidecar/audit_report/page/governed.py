@@ -42,7 +42,7 @@ def _enforcement(word: str) -> Html:
 
 
 def _epoch(epoch: GovernedEpoch) -> Html:
-    until = "no end recorded" if epoch.until_ms is None else parts.time(epoch.until_ms)
+    until = ", no end recorded" if epoch.until_ms is None else [" to ", parts.time(epoch.until_ms)]
     decisions: Content = "none in the period"
     if epoch.first_decision_ms is not None and epoch.last_decision_ms is not None:
         decisions = [
@@ -57,7 +57,7 @@ def _epoch(epoch: GovernedEpoch) -> Html:
         "card",
         parts.heading([f"Epoch {epoch.seq} ", _enforcement(epoch.enforcement)]),
         parts.facts(
-            ("In force", ["from ", parts.time(epoch.from_ms), ", " if isinstance(until, str) else " to ", until]),
+            ("In force", ["from ", parts.time(epoch.from_ms), until]),
             ("Decisions", decisions),
             ("Signed by", _signers(epoch)),
             ("Reason given", epoch.reason and parts.quote(epoch.reason)),

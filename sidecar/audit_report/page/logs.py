@@ -116,7 +116,7 @@ def _details(logs: list[tuple[int, Log]]) -> Content:
     return [
         bool(logs) and parts.heading("Checkpoints and keys"),
         parts.table(
-            ("<No.", "Checkpoint, and the key that it was checked with", "Confirmed by others"),
+            ("<No.", "Checkpoint and key", "Compared with"),
             logs,
             lambda pair: [str(pair[0]), _checkpoint(pair[1]), _confirmations(pair[1])],
             most=DETAILS_MAX,
@@ -141,7 +141,7 @@ def _checkpoint(log: Log) -> Content:
 def _confirmations(log: Log) -> Content:
     more = log.compared_count - len(log.compared)
     return parts.lines(
-        *(f"Witness {one.name} signed {words.plural(one.size, 'record')}." for one in log.witnesses),
+        *(f"Witness {w.name} signed {words.plural(w.size, 'record')}." for w in log.witnesses),
         not log.witnesses and "No witness.",
         *(
             [f"{one.source}: {one.kind} of {words.plural(one.size, 'record')}, ",

@@ -20,7 +20,7 @@ class Html:
 
 
 # Text, markup, or several of them. None and False are left out, as in `has_fault and element(...)`.
-Content: TypeAlias = "Html | str | bool | None | Iterable[Content]"
+Content: TypeAlias = "Html | str | bool | Iterable[Content] | None"
 Attributes: TypeAlias = Mapping[str, str | bool | None]
 
 

@@ -18,6 +18,8 @@ TITLES = {
 }  # fmt: skip
 VERDICT_TONES: dict[str, Tone] = {"complete": "plain", "not provable": "open"}
 
+_ONE_LINE_MAX = 16  # characters of a label
+
 
 class LogNumbers:
     """Refers to logs by their numbers in section 1, because their names are long."""
@@ -137,7 +139,7 @@ def left_out(not_shown: int, not_stored: int) -> Content:
 
 def label(text: str, tone: Tone) -> Html:
     """Return a result. Its frame differs by tone, so that it needs no colour."""
-    return element("b", f"label {tone}", text)
+    return element("b", f"label {tone}" + " long" * (len(text) > _ONE_LINE_MAX), text)
 
 
 def count(value: int, tone: Tone = "plain") -> Content:

@@ -34,7 +34,7 @@ def answers(report: Report) -> dict[str, Answer]:
         "What was decided about one person?": _person,
         "Which requirements are met?": _requirements,
         "Is personal data stored?": _personal_data,
-        "Can this be checked in years?": _lasting,
+        "Can this be checked years from now?": _lasting,
     }
     return {text: answer for text, find in questions.items() if (answer := find(report))}
 
@@ -186,7 +186,8 @@ def _person(report: Report) -> Answer:
         if total.without_subject:
             text += f" {total.without_subject:,} of {plural(total.requests, 'record')} name nobody."
         return Answer("", "plain", text, 3)
-    text = f"{plural(total.requests, 'request')}: {total.permitted:,} permitted, {total.denied:,} denied."
+    text = f"{total.permitted:,} permitted and {total.denied:,} denied."
+    text = f"{plural(total.requests, 'request')}: {text}"
     if unproved := sum(not request.is_proved for request in report.subject.requests):
         return Answer("", "plain", f"{text} {unproved:,} without a valid proof.", 3)
     return Answer("", "plain", text, 3)

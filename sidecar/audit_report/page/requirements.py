@@ -3,7 +3,7 @@
 from itertools import groupby
 
 from sidecar.audit_report.document import Requirement, Requirements
-from sidecar.audit_report.page import parts
+from sidecar.audit_report.page import parts, words
 from sidecar.audit_report.page.markup import Content, Html, element, joined
 from sidecar.audit_report.page.parts import LogNumbers, Tone
 
@@ -22,7 +22,7 @@ def render(section: Requirements, numbers: LogNumbers) -> Html:
     def cells(item: Requirement) -> list[Content]:
         records = joined(map(numbers.record, item.records), "; ")
         return [
-            item.id,
+            words.shortened(item.id, 8),
             parts.lines(item.words, parts.small(item.mechanism)),
             parts.label(item.result, _TONES.get(item.result, "open")),
             parts.lines(*item.evidence, bool(records) and parts.small("See ", records, ".")),

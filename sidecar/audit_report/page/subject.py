@@ -41,6 +41,8 @@ def _row(request: SubjectRequest) -> list[Content]:
     reason = BY_CODE.get(request.reason or "")
     is_observed = request.decision not in ("permitted", "denied")
     end = request.end + (f", status {request.status}" if request.status else "")
+    why = f"{reason.title} ({reason.code})" if reason else request.reason
+    proof = parts.label("verified", "plain")
     return [
         parts.time(request.at_ms),
         parts.lines(
@@ -50,7 +52,7 @@ def _row(request: SubjectRequest) -> list[Content]:
         ),
         parts.lines(
             parts.label(request.decision, "warning" if is_observed else "plain"),
-            request.reason and parts.small(f"{reason.title} ({reason.code})" if reason else request.reason),
+            why and parts.small(why),
             request.end != "denied" and parts.small(end),
         ),
         parts.lines(
@@ -59,7 +61,7 @@ def _row(request: SubjectRequest) -> list[Content]:
             request.policy_sha256 and parts.small("policy ", parts.digest(request.policy_sha256)),
         ),
         parts.lines(
-            parts.label("verified", "plain") if request.is_proved else parts.label("not proved", "fault"),
+            proof if request.is_proved else parts.label("not proved", "fault"),
             request.problem and parts.small(request.problem),
             *(parts.small(parts.code(file)) for file in request.proofs),
         ),

@@ -17,10 +17,10 @@ from sidecar.audit_report.stops.stop import Stop
 LOG_ROWS_MAX = 14  # further logs share one row for each result
 BAR_MIN = 0.5  # percent; a shorter bar could not be seen
 NAMED_BAR_MIN = 4.0  # percent
-_DAY_MS = 86_400_000
+_MINUTE_MS, _DAY_MS = 60_000, 86_400_000
 _STEPS_MS = (
     *(1000 * seconds for seconds in (1, 2, 5, 10, 15, 30)),
-    *(60_000 * minutes for minutes in (1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720)),
+    *(_MINUTE_MS * minutes for minutes in (1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720)),
     *(_DAY_MS * days for days in (1, 2, 7, 14, 28, 56, 91, 182, 364)),
 )
 _PATTERNS = Html(
@@ -169,8 +169,10 @@ def _row(axis: _Axis, name: Content, summary: str, marks: Content, kind: str = "
 
 def _scale(axis: _Axis) -> Html:
     is_one_day = axis.start_ms // _DAY_MS == axis.end_ms // _DAY_MS
-    shown = slice(0 if axis.step_ms >= _DAY_MS else 11 if is_one_day else 5,
-                  10 if axis.step_ms >= _DAY_MS else 16 if axis.step_ms >= 60_000 else 19)  # fmt: skip
+    # Of "2026-12-01 10:42:07", only the part that differs between the ticks is shown.
+    shown = slice(11 if is_one_day else 5, 16 if axis.step_ms >= _MINUTE_MS else 19)
+    if axis.step_ms >= _DAY_MS:
+        shown = slice(0, 10)
     names = (
         element("text", {"x": _percent(left), "dx": "3", "y": "50%"}, words.time(tick)[shown])
         for tick in axis.ticks
@@ -186,10 +188,8 @@ def _requests(axis: _Axis, timeline: Timeline) -> Html:
         left, right = axis.percent(one.start_ms), axis.percent(one.start_ms + timeline.bucket_ms)
         width, top = max(0.85 * (right - left), BAR_MIN / 2), 100.0
         place = {"x": _percent(min(left, 100 - width)), "width": _percent(width)}
-        layers = {
-            "permitted": one.permitted - one.observed, "observed": one.observed, "denied": one.denied,
-        }  # fmt: skip
-        for kind, count in layers.items():
+        layers = (one.permitted - one.observed, one.observed, one.denied)
+        for kind, count in zip(("permitted", "observed", "denied"), layers, strict=True):
             if count:
                 height = max(92 * count / most, 2.5)  # a single request stays visible
                 top -= height

@@ -29,7 +29,8 @@ def duration(length_ms: int) -> str:
     for least_ms, unit_ms, unit in _UNITS:
         if abs(length_ms) >= least_ms:
             return f"{round(length_ms / unit_ms):,} {unit}"
-    return f"{length_ms} ms" if abs(length_ms) < 1000 else f"{round(length_ms / 1000, 1):g} s"
+    seconds = length_ms / 1000
+    return f"{length_ms} ms" if abs(seconds) < 1 else f"{round(seconds, 1):g} s"
 
 
 def period(covered: Period) -> str:

@@ -194,7 +194,9 @@ def about_one_person():
     section = subject.Section(
         digest=SHA, searched_requests=12_291, without_subject=14, requests=(request,)
     )
-    return replace(eventful(), subject=section, stops=None, changes=None, requirements=None)
+    report = eventful()
+    report = replace(report, summary=replace(report.summary, findings=report.summary.findings[:3]))
+    return replace(report, subject=section, stops=None, changes=None, requirements=None)
 
 
 def with_text(value, text):
@@ -202,7 +204,7 @@ def with_text(value, text):
     if isinstance(value, tuple):
         return tuple(with_text(item, text) for item in value)
     if isinstance(value, dict):
-        return {text: with_text(item, text) for item in value.values()}
+        return {text + key: with_text(item, text) for key, item in value.items()}
     if isinstance(value, msgspec.Struct):
         free = [one.name for one in msgspec.structs.fields(value) if "Literal" not in str(one.type)]
         return replace(value, **{field: with_text(getattr(value, field), text) for field in free})
