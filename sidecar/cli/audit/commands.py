@@ -1,34 +1,32 @@
 """`epochgate audit`: verify, read and export audit logs.
 
-Only `verify` checks signatures and hashes. It also lists what it could not check.
+`verify` and `compare` check signatures and hashes, and say what they could not check.
 """
 
 import time
-from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 import click
 
-from sidecar.audit.format import checkpoints, log_start, segments
-from sidecar.audit.read import journal_set, lookup, prover, tail, verifier
+from sidecar.audit.format import log_start, segments
+from sidecar.audit.read import journal_set, lookup, prover, tail
 from sidecar.audit.read.prover import NotYetError, PrunedError
-from sidecar.audit.read.verifier import VerificationReport
+from sidecar.cli.audit.compare import compare
 from sidecar.cli.audit.lineage import lineage
 from sidecar.cli.audit.prune import prune
 from sidecar.cli.audit.query import query, stats
 from sidecar.cli.audit.stored_logs import list_logs, pack
+from sidecar.cli.audit.verify import verify
 from sidecar.cli.options import witness_options
 from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
 from sidecar.cli.options.journal_options import (
     KEY_FILE,
     KEYS,
-    MB,
     find_log_key,
     format_record,
     progress_reporter,
     read_log_keys,
-    read_stored_key,
 )
 from sidecar.cli.output import console
 from sidecar.cli.output.console import (
@@ -37,7 +35,6 @@ from sidecar.cli.output.console import (
     UNVERIFIABLE,
     VERIFICATION_FAILED,
     CliError,
-    print_json,
 )
 from sidecar.cli.proof import get
 from sidecar.core.log import record
@@ -59,6 +56,8 @@ def audit() -> None:
     """Verify, search and export audit logs."""
 
 
+audit.add_command(verify)
+audit.add_command(compare)
 audit.add_command(query)
 audit.add_command(stats)
 audit.add_command(lineage)
@@ -67,75 +66,6 @@ audit.add_command(list_logs)
 audit.add_command(pack)
 audit.add_command(witness_options.tlog_policy_command)
 audit.add_command(get, "prove")  # the same as `epochgate proof get`
-
-
-@audit.command(epilog="\b\nExample:\n  epochgate audit verify AUDIT_FOLDER --key-file LOG_KEY_FILE")
-@click.argument("folder", type=EXISTING_FOLDER)
-@KEYS
-@KEY_FILE
-@text_output_option
-@click.pass_context
-def verify(
-    context: click.Context, folder: Path, keys: tuple[str, ...], key_file: Path | None, output: str
-) -> None:
-    """Verify the audit logs in FOLDER.
-
-    The command checks each record with the hash chain and the signed checkpoint. A sidecar with
-    several workers has one log per process, each in a subfolder of FOLDER. The command verifies all
-    these logs, each with its own key.
-
-    To detect missing logs, give the keys of all logs. If you give the key of a log that is not in
-    FOLDER, the verification fails.
-
-    Exit status 80: a log was changed or is damaged. 81: no error was found, but there is no signed
-    checkpoint to verify the log with.
-    """
-    log_keys = read_log_keys(keys, key_file)
-    folders = journal_set.find(folder)
-    progress = progress_reporter()
-    if log_keys and (len(folders) > 1 or len(log_keys) > 1):
-        reports = journal_set.verify(folders, log_keys, progress)
-    else:
-        key = log_keys[0] if log_keys else None
-        reports = {path: _verify_journal(path, key, progress) for path in folders}
-        journal_set.report_duplicates(reports)
-    console.show_progress("")
-    _print_reports(folder, reports, output)
-    if not all(report.verified for report in reports.values()):
-        failed = any(report.fault is not None for report in reports.values())
-        context.exit(VERIFICATION_FAILED if failed else UNVERIFIABLE)
-
-
-def _verify_journal(
-    folder: Path, given_key: NoteKey | None, progress: Callable[[int, int], None] | None
-) -> VerificationReport:
-    """Verify one journal, with the given key or the one that is stored in its folder."""
-    key = read_stored_key(folder) if given_key is None else given_key
-    report = verifier.verify(folder, key, progress)
-    if given_key is None and key is not None:
-        report.unchecked.append(
-            f"the key: {checkpoints.VKEY} is stored in the same folder, so an attacker could have "
-            "replaced both; use --key"
-        )
-    return report
-
-
-def _print_reports(folder: Path, reports: Mapping[Path, VerificationReport], output: str) -> None:
-    if len(reports) == 1:
-        for report in reports.values():
-            print_json(_report_json(report)) if output == "json" else _print_report(report)
-        return
-    named = {str(path.relative_to(folder)): report for path, report in reports.items()}
-    if output == "json":
-        results = {_result_word(report) for report in reports.values()}
-        worst = next(word for word in ("failed", "unverifiable", "verified") if word in results)
-        logs = {name: _report_json(report) for name, report in named.items()}
-        print_json({"result": worst, "logs": logs})
-        return
-    for name, report in named.items():
-        console.print_text(f"{name}:")
-        _print_report(report)
-    console.print_text(f"{len(reports)} logs; a missing log would not be noticed without its key")
 
 
 @audit.command("tail", epilog="\b\nExample:\n  epochgate audit tail AUDIT_FOLDER -n 50")
@@ -236,50 +166,6 @@ def _refuse_to_overwrite(log: Path, place: Path, key: NoteKey) -> None:
     else:
         problem = "contains records that this copy of the log does not have"
     raise CliError(f"not exported: {place} {problem}; give another folder", BAD_DATA)
-
-
-def _report_json(report: VerificationReport) -> dict[str, object]:
-    signed, fault = report.checkpoint, report.fault
-    return {
-        "result": _result_word(report),
-        "records": report.records,
-        "pruned": report.pruned,
-        "bytes_read": report.bytes_read,
-        "segments": report.segments,
-        "checkpoint": signed
-        and {"origin": signed.origin, "size": signed.size, "root": signed.root.hex()},
-        "tail_records": report.tail_records,
-        "torn_bytes": report.torn_bytes,
-        "ended": report.ended,
-        "counted_denials": report.counted_denials,
-        "interrupted": report.interrupted,
-        "running": report.running,
-        "fault": fault and {"index": fault.index, "where": fault.where, "why": fault.why},
-        "checked": report.checked,
-        "unchecked": report.unchecked,
-    }
-
-
-def _result_word(report: VerificationReport) -> str:
-    if report.fault is not None:
-        return "failed"
-    return "verified" if report.verified else "unverifiable"
-
-
-def _print_report(report: VerificationReport) -> None:
-    size = f"{report.segments} segments, {report.bytes_read / MB:.1f} MB"
-    console.print_text(f"{_result_word(report)}: {report.records} records in {size}")
-    fault = report.fault
-    if fault is not None:
-        index = "" if fault.index is None else f"record {fault.index}, "
-        console.print_text(f"  wrong        {index}{fault.where}: {fault.why}")
-    else:
-        outcomes = ", ".join(f"{count} {kind}" for kind, count in report.ended.items())
-        console.print_text(f"  requests     {outcomes}")
-    for line in report.checked:
-        console.print_text(f"  checked      {line}")
-    for line in report.unchecked:
-        console.print_text(f"  not checked  {line}")
 
 
 def _print_line(line: bytes, output: str) -> None:
