@@ -135,6 +135,20 @@ def build(trusted: Trust, records: Iterable[Record], unverified: Iterable[bytes]
     )
 
 
+def order_signers(chain: Sequence[Trust], order: Order) -> SignedBy | None:
+    """Return who signed an order under the trust document of its time, or None if too few did."""
+    roles = halt.HALT_ROLES if order.body.action == "halt" else halt.CLEAR_ROLES
+    signed_ms = order.body.issued_at
+    found = _approve(_nearest_first(chain, signed_ms), roles, [order.raw], signed_ms)
+    return found and signed_by(found[0].trust.body, found[0].role, found[0].signers)
+
+
+def _nearest_first(chain: Sequence[Trust], signed_ms: int) -> list[Trust]:
+    """Return the document that was in force at a time, then the earlier, then the later ones."""
+    earlier = [one for one in chain if one.body.issued_at <= signed_ms]
+    return [*reversed(earlier), *chain[len(earlier) :]]
+
+
 class _Builder:
     def __init__(
         self, chain: Sequence[Trust], records: Iterable[Record], raws: Iterable[bytes]
@@ -187,8 +201,7 @@ class _Builder:
                 sha256 in self._records or self._is_valid_now(sha256, roles, body.issued_at)
             ):
                 continue
-            earlier = [one for one in self._chain if one.body.issued_at <= body.issued_at]
-            documents = [*reversed(earlier), *self._chain[len(earlier) :]]
+            documents = _nearest_first(self._chain, body.issued_at)
             approval = _approve(documents, roles, self._raws[sha256], body.issued_at)
             opened = order if approval is None else Order(sha256, body, approval[1])
             found[sha256] = self._signed(body.action, body.seq, sha256, opened, approval)
