@@ -31,8 +31,8 @@ from sidecar.cli.output.console import BAD_DATA, DIFFERENT, VERIFICATION_FAILED,
 SHOWN_MAX = 10  # IDs of one kind, and processes without a log, in the text
 EXAMPLES = """\b
 Examples:
-  epochgate audit compare decision-ids.txt AUDIT_FOLDER
-  epochgate audit compare decision-ids.txt AUDIT_FOLDER --since 1h -o json
+  epochgate audit compare IDS_FILE AUDIT_FOLDER
+  epochgate audit compare IDS_FILE AUDIT_FOLDER --since 1h -o json
 """
 _CHANGED = ("damaged", "contradicted", "two histories")
 

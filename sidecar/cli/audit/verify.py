@@ -14,7 +14,6 @@ from sidecar.audit.read import journal_set
 from sidecar.audit.read.journal_set import NoLogError
 from sidecar.audit.read.verifier import JournalFault, VerificationReport
 from sidecar.audit_report.logs.collector import Collector
-from sidecar.audit_report.logs.section import Section
 from sidecar.audit_report.period import Period
 from sidecar.cli.audit import verification_output
 from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
@@ -36,7 +35,8 @@ from sidecar.core.log.note import NoteKey
 EXAMPLES = """\b
 Examples:
   epochgate audit verify AUDIT_FOLDER --key-file LOG_KEY_FILE
-  epochgate audit verify AUDIT_FOLDER --governance GOVERNANCE_FOLDER --trust trust.json --since 1h
+  epochgate audit verify AUDIT_FOLDER --since 1h --trust trust.json \\
+    --governance GOVERNANCE_FOLDER
   epochgate audit verify AUDIT_FOLDER --remembered proof.json
 """
 STORED_KEY = (
@@ -44,10 +44,12 @@ STORED_KEY = (
     "replaced both; use --key or --governance"
 )
 # With one of these options, the user asks whether the logs are complete.
-_QUESTIONS = ("since", "until", "governance_folders", "remembered_paths", "config")
+_QUESTIONS = ("since", "until", "governance_folders")
+_CHANGES = ("contradicted", "two histories")
+_LOSSES = ("ends early", "missing", "remembered")
 _STATUS = {
     "verified": OK, "failed": VERIFICATION_FAILED, "unverifiable": UNVERIFIABLE,
-    "complete": OK, "not complete": VERIFICATION_FAILED, "not provable": UNVERIFIABLE,
+    "not complete": VERIFICATION_FAILED, "not provable": UNVERIFIABLE,
 }  # fmt: skip
 
 
@@ -80,8 +82,9 @@ def verify(
     logs. The output ends with the verdict: complete, not complete or not provable.
 
     Exit status 80: a log was changed or is damaged. 81: no error was found, but there is no signed
-    checkpoint to verify a log with. If you use --since, --until, --governance, --remembered or
-    --config, the status is also 80 for `not complete` and 81 for `not provable`.
+    checkpoint to verify a log with. If you use --since, --until or --governance, the status is also
+    80 for `not complete` and 81 for `not provable`. With --remembered or --config, the status is 0
+    only if the logs contain what was remembered.
     """
     context = click.get_current_context()
     is_asked = ParameterSource.COMMANDLINE in map(context.get_parameter_source, _QUESTIONS)
@@ -107,7 +110,10 @@ def verify(
         console.print_json(verification_output.reports_json(named) | verdict)
     else:
         verification_output.print_all(named, section, period)
-    context.exit(_exit_status(reports, section, is_asked=is_asked))
+    kinds = (*_CHANGES, *(_LOSSES if known else ()))
+    words = [verification_output.result_word(report) for report in reports.values()]
+    words += [reason.verdict for reason in section.reasons if is_asked or reason.kind in kinds]
+    context.exit(min({_STATUS[word] for word in words} - {OK}, default=OK))
 
 
 def _find_logs(arguments: Sequence[Path], *, can_miss: bool) -> list[Path]:
@@ -166,12 +172,3 @@ def _check_siblings(arguments: Sequence[Path], reports: Mapping[Path, Verificati
 
 def _name(folder: Path, arguments: Sequence[Path]) -> str:
     return str(folder.relative_to(arguments[0]) if len(arguments) == 1 else folder)
-
-
-def _exit_status(
-    reports: Mapping[Path, VerificationReport], section: Section, *, is_asked: bool
-) -> int:
-    words = [verification_output.result_word(report) for report in reports.values()]
-    is_changed = any(one.kind in ("contradicted", "two histories") for one in section.reasons)
-    statuses = {_STATUS[word] for word in (*words, *[section.verdict] * (is_asked or is_changed))}
-    return min(statuses - {OK}, default=OK)

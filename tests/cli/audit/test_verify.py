@@ -7,6 +7,8 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.audit.verify import verify
+from tests import builders
+from tests.audit_report.builders import Log
 from tests.audit_report.logs.fleet import MINUTE, Fleet
 
 
@@ -73,8 +75,17 @@ def test_copies_in_two_arguments_must_agree(fleet):
 def test_an_older_copy_fails_against_a_remembered_checkpoint(fleet):
     pod, file = fleet.pods[0], fleet.folder / "kept"
     file.write_bytes(pod.signed_note)
+    assert call(pod.folder, "--remembered", file).exit_code == 0
     fleet.run_pod(1, minutes=(10,), stop=None).write()
     done = call(pod.folder, "--remembered", file)
     assert (done.exit_code, "shows that it had 8" in done.stdout) == (80, True)
     done = call(pod.folder, "--remembered", fleet.authority.trust_file)
     assert (done.exit_code, "is a trust document" in done.stderr) == (65, True)
+
+
+def test_a_given_key_must_be_the_one_in_the_list(fleet):
+    forged = Log(fleet.pods[0].folder, fleet.pods[0].origin, builders.instance_key(9))
+    forged.add("stop", at=0)
+    forged.write()
+    done = call(fleet.logs, *fleet.authority.options, "--key", forged.key)
+    assert (done.exit_code, "is not the one in the list" in done.stdout) == (80, True)
