@@ -56,7 +56,8 @@ def claimed_size(folder: Path) -> int:
         with (folder / _CHECKPOINT).open("rb") as file:
             return checkpoint.parse(note.unverified_text(file.read(note.MAX_BYTES + 1))).size
     except (FileNotFoundError, ProtocolError):
-        return max((n * WIDTH + width for n, width in _existing(folder).items()), default=0)
+        existing = _existing(folder, folder / TILE / ENTRIES)
+        return max((tile.number * WIDTH + tile.width for tile in existing), default=0)
 
 
 def read_tile(folder: Path, level: int | str, number: int, width: int) -> tuple[str, bytes] | None:
@@ -112,19 +113,15 @@ def entries(folder: Path, first: int = 0, end: int | None = None) -> Iterator[by
 
 def remaining_entries(folder: Path) -> Iterator[bytes]:
     """Yield the records of all bundles that exist, also of those after a missing one."""
-    for path, width in bundle_files(folder).values():
-        yield from _split(_read(path))[0][:width]
+    size = claimed_size(folder)
+    for number, (path, width) in bundle_files(folder).items():
+        yield from _split(_read(path))[0][: min(width, size - number * WIDTH)]
 
 
 def bundle_files(folder: Path) -> dict[int, tuple[Path, int]]:
     """Return the path and the width of each existing bundle of the export, by its number."""
-    size, found = claimed_size(folder), {}
-    for number, widest in sorted(_existing(folder).items()):
-        if (width := min(WIDTH, size - number * WIDTH)) > 0:
-            if not (folder / tiles.path(ENTRIES, number, width)).is_file():
-                width = widest
-            found[number] = folder / tiles.path(ENTRIES, number, width), width
-    return found
+    found = _current(folder, folder / TILE / ENTRIES)
+    return {tile.number: (folder / tiles.path(*tile), tile.width) for tile in found}
 
 
 def as_lines(bundle_file: Path) -> bytes:
@@ -133,8 +130,8 @@ def as_lines(bundle_file: Path) -> bytes:
 
 
 def files(folder: Path) -> list[Path]:
-    """Return the paths of all tiles and bundles in a folder."""
-    return sorted(path for path, _ in _tiles_below(folder, folder / TILE))
+    """Return the paths of the tiles and bundles of an export, without those of earlier runs."""
+    return [folder / tiles.path(*tile) for tile in _current(folder, folder / TILE)]
 
 
 def _read(path: Path) -> bytes:
@@ -143,18 +140,24 @@ def _read(path: Path) -> bytes:
         return file.read(min(path.stat().st_size, BUNDLE_MAX_BYTES + 1))
 
 
-def _existing(folder: Path) -> dict[int, int]:
-    """Return the width of the widest file of each bundle, by its number."""
-    widths: dict[int, int] = {}
-    for _, tile in _tiles_below(folder, folder / TILE / ENTRIES):
-        widths[tile.number] = max(tile.width, widths.get(tile.number, 0))
-    return widths
+def _current(folder: Path, below: Path) -> list[tiles.Tile]:
+    """Return for each tile that the checkpoint needs the file with its width, else the widest."""
+    size, chosen = claimed_size(folder), dict[tuple[str, int], tiles.Tile]()
+
+    def needed_width(tile: tiles.Tile) -> int:
+        count = size if isinstance(tile.level, str) else size // WIDTH**tile.level
+        return min(WIDTH, count - tile.number * WIDTH)
+
+    needed = (tile for tile in _existing(folder, below) if needed_width(tile) > 0)
+    for tile in sorted(needed, key=lambda tile: (tile.width == needed_width(tile), tile.width)):
+        chosen[str(tile.level), tile.number] = tile
+    return [chosen[place] for place in sorted(chosen)]
 
 
-def _tiles_below(folder: Path, below: Path) -> Iterator[tuple[Path, tiles.Tile]]:
+def _existing(folder: Path, below: Path) -> Iterator[tiles.Tile]:
     for path in below.rglob("*"):
         if (tile := tiles.parse(path.relative_to(folder).as_posix())) and path.is_file():
-            yield path, tile
+            yield tile
 
 
 def _read_bundle(folder: Path, number: int, width: int) -> Bundle | None:
