@@ -120,7 +120,8 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
         replace(_TRUST, only_with=("--peer",)),
     ),
     **dict.fromkeys(("governance log", "governance verify"), _GOVERNANCE),
-    "governance recover": _PEERS,
+    **dict.fromkeys(("governance export", "governance recover"), _PEERS),
+    "governance instances": _RECORDS_OF_AUTHORITY,
     **dict.fromkeys(
         ("evidence", "measure", "intercept print", "intercept install", "intercept check"),
         (_SIDECAR,),
