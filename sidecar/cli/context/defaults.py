@@ -99,6 +99,7 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
     **dict.fromkeys(
         ("trust add-key", "trust revoke", "trust set", "trust set-threshold", "trust renew"), _DRAFT
     ),
+    "trust set-holder": _DRAFT,
     "trust rotate": (*_DRAFT, _NEW_KEYS),
     "trust sign": (
         replace(_AUTHORITY, unless=("--peer", "--previous")),
