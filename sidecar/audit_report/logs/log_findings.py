@@ -194,7 +194,8 @@ class GivenLog:
             return self._finding(
                 "ends early", "complete", f"{text} The others are not of the period."
             )
-        times = [one.seen_ms for one in longer] + [listed and listed.reported.last_ms]
+        times = [None if listed is None else listed.reported.last_ms]
+        times += [one.seen_ms for one in longer]
         is_certain = until_ms is None or any(ms is not None and ms < until_ms for ms in times)
         text += f" Records were removed or lost, or this is an older copy. {_COPY_AGAIN}"
         if newest is not None and newest.seq < self.reader.signed_size:
