@@ -5,25 +5,39 @@
 * Lines that are no valid records are counted and reported.
 * A record that counts denials matches the conditions on decision, end and reason that one of these
   denials would match.
+* Conditions on caller, tenant, model, observe mode and tests select requests: they match a decision
+  and its outcome. The other conditions then apply to each of these two records.
 * Times are those in the records: the wall clock of the sidecar that wrote them.
 """
 
+import contextlib
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import pairwise
 from pathlib import Path
 
-from sidecar.audit.format import counted_denials, segments
+from sidecar.audit.format import counted_denials, log_start, segments
+from sidecar.audit.read import journal_set, lookup, tail
 from sidecar.audit.read.request_rate import RequestRate
 from sidecar.core import canonical
 from sidecar.core.log import record
-from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, StateChangeRecord
+from sidecar.core.log.record import (
+    MODEL_ANNOTATION,
+    TEST_ANNOTATION,
+    DecisionRecord,
+    OutcomeRecord,
+    Record,
+    StateChangeRecord,
+)
 from sidecar.core.reason import ProtocolError
 
 PROGRESS_RECORDS = 50_000
+MODELS_MAX = 10_000  # clients choose the names, so their number has no other limit
 # four buckets between powers of two, so a duration is shown at most a quarter too high
 PART_BITS = 2
 _GAP_END = f'"type":"{counted_denials.TYPE}","v":1}}\n'.encode()
+_OUTCOME_END = b'"type":"outcome","v":1}\n'
 
 Progress = Callable[[int, int], None]  # number of records and bytes so far
 
@@ -42,8 +56,12 @@ class RecordFilter:
         route: Name of the route.
         trace: W3C trace ID.
         request: Decision ID; matches the decision and its outcome.
-        subject: Digest of the subject.
-        tenant: Digest of the tenant.
+        subjects: Digests of one subject, one for each key.
+        tenants: Digests of one tenant.
+        model: The requested model, as it is recorded.
+        is_observed: Whether the request was let through only because of observe mode.
+        is_test: Whether the request says that it is a test.
+        first_index: Index of the first record of the log that can match.
         parent: Decision ID; matches its direct child decisions.
         ends: How requests ended; matches their outcomes, and for `deny` their decisions.
         action: `halt` or `clear`; matches orders of this kind.
@@ -59,8 +77,12 @@ class RecordFilter:
     route: str | None = None
     trace: str | None = None
     request: str | None = None
-    subject: str | None = None
-    tenant: str | None = None
+    subjects: frozenset[str] = frozenset()
+    tenants: frozenset[str] = frozenset()
+    model: str | None = None
+    is_observed: bool | None = None
+    is_test: bool | None = None
+    first_index: int = 0
     parent: str | None = None
     ends: frozenset[str] = frozenset()
     action: str | None = None
@@ -76,8 +98,27 @@ class RecordFilter:
             if value is not None
         )
 
+    @property
+    def selects_requests(self) -> bool:
+        """Return whether there is a condition that `selects` checks."""
+        has_flag = self.is_observed is not None or self.is_test is not None
+        return bool(self.subjects or self.tenants) or self.model is not None or has_flag
+
+    def selects(self, decision: DecisionRecord) -> bool:
+        """Return whether a decision fulfils the conditions on its request."""
+        annotations = decision.annotations or {}
+        return (
+            (not self.subjects or decision.subject_h in self.subjects)
+            and (not self.tenants or decision.tenant_h in self.tenants)
+            and self.model in (None, annotations.get(MODEL_ANNOTATION))
+            and self.is_observed in (None, decision.is_observed)
+            and self.is_test in (None, TEST_ANNOTATION in annotations)
+        )
+
     def matches(self, record: Record) -> bool:
-        """Return whether a record fulfils all conditions."""
+        """Return whether a record fulfils all conditions except those on its request."""
+        if record.seq < self.first_index:
+            return False
         if self.since is not None and record.ts < self.since:
             return False
         if self.until is not None and record.ts >= self.until:
@@ -111,8 +152,41 @@ class RecordFilter:
         return (
             ("decision", self.decision), ("reason", self.reason), ("route", self.route),
             ("trace_id", self.trace), ("decision_id", self.request),
-            ("subject_h", self.subject), ("tenant_h", self.tenant), ("parent_id", self.parent),
+            ("parent_id", self.parent),
         )  # fmt: skip
+
+
+class _SelectedRequests:
+    """Follows the requests that a filter selects, from their decisions to their outcomes."""
+
+    def __init__(self, record_filter: RecordFilter) -> None:
+        self._filter = record_filter
+        self._running: set[str] = set()
+        # Only lines with one of these texts can be decisions about selected requests.
+        self._texts = [one.encode() for one in record_filter.subjects or record_filter.tenants]
+        # Without a condition that a request must meet, records about no request stay.
+        self._keeps_others = not (
+            self._texts or record_filter.model is not None or record_filter.is_observed
+            or record_filter.is_test
+        )  # fmt: skip
+
+    def may_contain(self, line: bytes) -> bool:
+        if line.endswith(_OUTCOME_END):
+            return bool(self._running)
+        return not self._texts or any(text in line for text in self._texts)
+
+    def take(self, record: Record) -> bool:
+        """Return whether the next record of the log belongs to the selection."""
+        if isinstance(record, StateChangeRecord):
+            return self._keeps_others
+        if isinstance(record, OutcomeRecord):
+            was_running = record.decision_id in self._running
+            self._running.discard(record.decision_id)
+            return was_running
+        is_selected = self._filter.selects(record)
+        if is_selected and record.decision == "permit":
+            self._running.add(record.decision_id)
+        return is_selected
 
 
 @dataclass(slots=True)
@@ -124,6 +198,11 @@ class Stats:
         decisions: Number of decisions by decision, reason and route; reason and route may be empty.
         ended: Number of requests by outcome.
         counted_denials: Denials without a record of their own; `decisions` and `ended` have them.
+        observed: Permits that were let through only because of observe mode.
+        models: Number of decisions by requested model, for the first `MODELS_MAX` names.
+        other_models: Decisions that name a further model.
+        tests: Number of decisions by the tool that marked the request as a test.
+        without_subject: Decisions that name no caller.
         unreadable: Number of lines that are no valid records.
         first, last: Earliest and latest time, ms since 1970; 0 without records.
         buckets: Number of permitted requests by duration.
@@ -134,6 +213,11 @@ class Stats:
     decisions: Counter[tuple[str, str, str]] = field(default_factory=Counter)
     ended: Counter[str] = field(default_factory=Counter)
     counted_denials: int = 0
+    observed: int = 0
+    models: Counter[str] = field(default_factory=Counter)
+    other_models: int = 0
+    tests: Counter[str] = field(default_factory=Counter)
+    without_subject: int = 0
     unreadable: int = 0
     first: int = 0
     last: int = 0
@@ -149,6 +233,7 @@ class Stats:
         if isinstance(record, DecisionRecord):
             self.decisions[record.decision, record.reason or "", record.route or ""] += 1
             self.ended["deny"] += record.decision == "deny"
+            self._add_request(record)
         elif isinstance(record, OutcomeRecord):
             self.ended[record.outcome] += 1
             if not record.is_delegated:
@@ -158,6 +243,18 @@ class Stats:
                 self.decisions["deny", code, ""] += count
                 self.ended["deny"] += count
                 self.counted_denials += count
+
+    def _add_request(self, decision: DecisionRecord) -> None:
+        self.observed += decision.is_observed
+        self.without_subject += decision.subject_h is None
+        annotations = decision.annotations or {}
+        if (tool := annotations.get(TEST_ANNOTATION)) is not None:
+            self.tests[tool] += 1
+        if (model := annotations.get(MODEL_ANNOTATION)) is not None:
+            if model in self.models or len(self.models) < MODELS_MAX:
+                self.models[model] += 1
+            else:
+                self.other_models += 1
 
     def percentile_us(self, share: float) -> int | None:
         """Return the duration that a share of the permitted requests did not exceed, or None.
@@ -193,13 +290,17 @@ def search(
         OSError: the folder cannot be read.
     """
     required_text, count, size = record_filter.required_text, 0, 0
+    selected = _SelectedRequests(record_filter) if record_filter.selects_requests else None
     for line in segments.lines(folder):
         count, size = count + 1, size + len(line)
         if progress is not None and count % PROGRESS_RECORDS == 0:
             progress(count, size)
         if not line.endswith(b"\n"):
             continue  # the record that is being written has no newline yet
-        if not all(word in line for word in required_text) and not line.endswith(_GAP_END):
+        if selected is not None:
+            if not selected.may_contain(line):
+                continue
+        elif not all(word in line for word in required_text) and not line.endswith(_GAP_END):
             continue
         try:
             parsed = record.parse(line[:-1])
@@ -207,8 +308,30 @@ def search(
             if stats is not None:
                 stats.unreadable += 1
             continue
-        if record_filter.matches(parsed):
+        if (selected is None or selected.take(parsed)) and record_filter.matches(parsed):
             yield line[:-1], parsed
+
+
+def first_new_indexes(logs: Sequence[Path]) -> dict[Path, int]:
+    """Return for each log the index of its first record that no other of the logs has.
+
+    An archive and the pruned journal of the same log overlap. Their common records must count once.
+
+    Raises:
+        OSError: a log cannot be read.
+    """
+    copies: dict[str, list[Path]] = {}
+    for log in logs:
+        copies.setdefault(journal_set.claimed_name(log), []).append(log)
+    indexes = dict.fromkeys(logs, 0)
+    for same in copies.values():
+        with contextlib.suppress(ProtocolError):  # the search reports a damaged log
+            for older, newer in pairwise(sorted(same, key=lambda log: log_start.read(log).pruned)):
+                for line in tail.last_lines(older, 1)[0]:
+                    index = record.parse(line).seq
+                    if line in lookup.lines_between(newer, index, index + 1):
+                        indexes[newer] = index + 1
+    return indexes
 
 
 def _action(record: Record) -> str | None:

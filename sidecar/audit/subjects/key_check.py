@@ -18,14 +18,14 @@ from pathlib import Path
 import msgspec
 
 from sidecar.audit.format import segments
-from sidecar.audit.subjects.digest import KEY_ID_FIELD, KeyedDigest, Kind
+from sidecar.audit.read import query
+from sidecar.audit.subjects.digest import KeyedDigest, Kind
+from sidecar.audit.subjects.recorded_keys import key_ids_in
 
-EARLIER_KEYS_FIELD = "earlier_digest_key_ids"  # in the detail of `prune` records: boot -> key ID
 PROGRESS_RECORDS = 50_000
 LISTED_MAX = 10  # logs that one message names
 
 _RECORD_END = b',"v":1}\n'
-_KEY_RECORD_ENDS = (b'"type":"start","v":1}\n', b'"type":"prune","v":1}\n')
 _OUTCOME_END = b'"type":"outcome","v":1}\n'
 
 
@@ -33,19 +33,14 @@ class _Line(msgspec.Struct):
     """The fields of a record that concern digests."""
 
     boot: str
+    seq: int
     ts: int
     type: str
     subject_h: str | None = None
     tenant_h: str | None = None
 
 
-class _KeyRecord(msgspec.Struct):
-    boot: str
-    detail: dict[str, object]
-
-
 _decode_line = msgspec.json.Decoder(_Line).decode
-_decode_key_record = msgspec.json.Decoder(_KeyRecord).decode
 
 
 class OtherKeyError(Exception):
@@ -121,8 +116,8 @@ def check(
     result = KeyCheck(kind)
     recorded: dict[Path, list[str]] = {}
     others: dict[Path, list[str]] = {}
-    for log in logs:
-        key_of, counts = _read(log, kind, is_in_period, progress)
+    for log, first_index in query.first_new_indexes(logs).items():
+        key_of, counts = _read(log, first_index, kind, is_in_period, progress)
         result.decisions += counts.total()
         result.without_digest += counts.pop(None, 0)
         missed = {key_of.get(boot) for boot in counts if boot is not None}.difference(given)
@@ -140,22 +135,9 @@ def check(
     return result
 
 
-def key_ids_in(line: bytes) -> dict[str, str]:
-    """Return the key IDs that a line of a log names, by boot ID. The line ends with its newline."""
-    if not line.endswith(_KEY_RECORD_ENDS):
-        return {}
-    try:
-        parsed = _decode_key_record(line)
-    except (ValueError, RecursionError):
-        return {}
-    earlier = parsed.detail.get(EARLIER_KEYS_FIELD)
-    named = {**(earlier if isinstance(earlier, dict) else {})}
-    named[parsed.boot] = parsed.detail.get(KEY_ID_FIELD)
-    return {boot: key for boot, key in named.items() if isinstance(key, str)}
-
-
 def _read(
     log: Path,
+    first_index: int,
     kind: Kind,
     is_in_period: Callable[[int], bool],
     progress: Callable[[int, int], None] | None,
@@ -176,7 +158,7 @@ def _read(
             continue  # the search reports lines that are no records
         if parsed.type != "decision":
             key_of |= key_ids_in(line)
-        elif is_in_period(parsed.ts):
+        elif parsed.seq >= first_index and is_in_period(parsed.ts):
             digest = parsed.subject_h if kind == "subject" else parsed.tenant_h
             counts[None if digest is None else parsed.boot] += 1
     return key_of, counts

@@ -31,8 +31,7 @@ from typing import NamedTuple, TypeVar
 from sidecar import atomic_file
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart, SegmentBoundary
-from sidecar.audit.subjects import pruned_keys
-from sidecar.audit.subjects.key_check import EARLIER_KEYS_FIELD
+from sidecar.audit.subjects import recorded_keys
 from sidecar.audit.write.early_prune import Cause, EarlyPruning
 from sidecar.core import canonical
 from sidecar.core.canonical import Json
@@ -208,7 +207,7 @@ class Pruner:
             return
         detail = log_start.describe_prune(plan.boundary, boundaries[0].segment, plan.before_ms)
         if earlier := await _in_thread(lambda: self._earlier_keys(boundaries, plan.boundary)):
-            detail[EARLIER_KEYS_FIELD] = earlier
+            detail[recorded_keys.EARLIER_KEYS_FIELD] = earlier
         index = self._write_record({**detail, "cause": plan.cause})
         if index is not None:
             self._announced_start, self.cause = LogStart(plan.boundary, index), plan.cause
@@ -219,7 +218,9 @@ class Pruner:
         """Return the digest key ID of an earlier process whose newer records stay in the log."""
         boot = _last_record(self._folder, boundaries[boundaries.index(start) - 1], start).boot
         removed = range(boundaries[0].segment, start.segment)
-        return {} if boot == self._boot else pruned_keys.find(self._folder, removed, boot)
+        if boot == self._boot:
+            return {}
+        return recorded_keys.find_before_pruning(self._folder, removed, boot)
 
     async def _plan_by_age(self, boundaries: Sequence[SegmentBoundary]) -> _Plan | None:
         now_ms = self._signed_time_ms()

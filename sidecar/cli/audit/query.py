@@ -1,264 +1,96 @@
 """`epochgate audit query` and `stats`: find or count audit records, without verifying them."""
 
-import functools
-import re
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
-from datetime import UTC, datetime
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Any, TypeVar, get_args
 
 import click
 
-from sidecar import clock, file_kind, saved_text
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart
-from sidecar.audit.read import in_flight, journal_set, outcomes
-from sidecar.audit.read.query import RecordFilter, Stats, search
+from sidecar.audit.read.query import Stats
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
-from sidecar.cli.options.common_options import (
-    DURATION,
-    EXISTING_FILE,
-    EXISTING_FOLDER,
-    Word,
-    text_output_option,
-)
-from sidecar.cli.options.journal_options import MB, format_record, format_time, progress_reporter
+from sidecar.cli.audit.search import Search, search_options
+from sidecar.cli.options.common_options import text_output_option
+from sidecar.cli.options.journal_options import MB, format_record, format_time
+from sidecar.cli.options.period_options import TIME as TIME  # noqa: PLC0414
 from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError, print_json, table
-from sidecar.core.log.record import Record, StateType
-from sidecar.core.reason import BY_CODE, ProtocolError
-from sidecar.core.rules import audit_policy
-from sidecar.file_kind import FileKind
+from sidecar.cli.output.console import print_json, table
+from sidecar.cli.output.state_changes import quote, reason_name
+from sidecar.core.rules.enforcement import LET_THROUGH
 
-F = TypeVar("F", bound=Callable[..., object])
-
-TYPES = ("decision", "outcome", *get_args(StateType))
 UNVERIFIED = "not verified; see: epochgate audit verify"
-
-
-class Time(click.ParamType[int]):
-    """A time like `2026-11-26T05:00:00Z`, or `15m` for 15 minutes ago; in ms since 1970."""
-
-    name = "time"
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> int:
-        """Return the milliseconds; click also passes values that are converted already."""
-        if isinstance(value, int):
-            return value
-        text = str(value).strip()
-        try:
-            when = datetime.fromisoformat(text.upper().removesuffix(" UTC"))
-        except ValueError:
-            when = None
-        if when is not None:
-            aware = when if when.tzinfo is not None else when.replace(tzinfo=UTC)
-            return int(aware.timestamp() * 1000)
-        try:
-            return int(clock.now().wall) - int(
-                DURATION.convert(text.removesuffix(" ago"), param, ctx)
-            )
-        except click.BadParameter:
-            self.fail(f"{text!r} must be like 15m, 2h, 1d or 2026-11-26T05:00:00Z", param, ctx)
-
-
-TIME = Time()
-_ORDER_ID = re.compile(r"[0-9a-f]{32}")
-
-
-def _parse_order(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
-    if value is None or _ORDER_ID.fullmatch(value := value.strip().lower()):
-        return value
-    raise click.BadParameter(f"{value!r} is no ID of 32 hex digits; see: epochgate halts")
-
-
-def _parse_moment(
-    context: click.Context, option: click.Parameter, value: str | None
-) -> int | str | None:
-    if value is None:
-        return None
-    if _ORDER_ID.fullmatch(order := value.strip().lower()):
-        return order
-    try:
-        return TIME.convert(value, option, context)
-    except click.BadParameter:
-        raise click.BadParameter(
-            f"{value!r} must be the ID of a halt, or a time like 15m or 2026-11-26T05:00:00Z"
-        ) from None
-
-
-def _parse_reason(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
-    if value is None or value.upper() in BY_CODE:
-        return value and value.upper()
-    for code, reason in BY_CODE.items():
-        if reason.slug == value.lower():
-            return code
-    raise click.BadParameter(f"{value!r} is no reason code; see: epochgate explain")
-
-
-_FILTERS = (
-    click.option("--since", type=TIME,
-                 help="Only records since this time, such as 15m (15 minutes ago) or "
-                      "2026-11-26T05:00:00Z."),
-    click.option("--until", type=TIME, help="Only records before this time, such as 15m (15 "
-                                            "minutes ago) or 2026-11-26T05:00:00Z."),
-    click.option("--type", "types", type=Word(TYPES), multiple=True, metavar="TYPE",
-                 help=f"Only records of this type: {', '.join(TYPES)}. Can be repeated."),
-    click.option("--decision", type=Word(["permit", "deny"]),
-                 help="Only decisions with this result."),
-    click.option("--end", "--outcome", "ends", type=Word(outcomes.KINDS), multiple=True,
-                 help="Only the last record of requests that ended in this way. A request that "
-                      "the gate has cut ends with abort. Can be repeated."),
-    click.option("--in-flight", "moment", callback=_parse_moment, metavar="HALT_ID|TIME",
-                 help="Only the records of requests that were running when this halt arrived, or "
-                      "at this time."),
-    click.option("--kind", "action", type=Word(["halt", "clear"]),
-                 help="Only orders of this kind."),
-    click.option("--order", callback=_parse_order, metavar="ID",
-                 help="Only the halt or clear with this ID, and the clears that name the ID."),
-    click.option("--reason", callback=_parse_reason,
-                 help="Only records with this reason code or slug, such as EG102 or "
-                      "lease-expired."),
-    click.option("--route", help="Only decisions about requests that take this route."),
-    click.option("--trace", help="Only decisions with this W3C trace ID."),
-    click.option("--request", help="Only the records about the request with this decision ID."),
-    click.option("--parent", help="Only decisions about children of the request with this "
-                                  "decision ID."),
-    click.option("--subject",
-                 help="Only decisions about requests of this caller. Needs --digest-key."),
-    click.option("--tenant",
-                 help="Only decisions about requests of this tenant. Needs --digest-key."),
-    click.option("--digest-key", "digest_key", type=EXISTING_FILE,
-                 help="File with the key that the sidecar uses to hash callers and tenants in the "
-                      "log. The sidecar configuration names this file in audit.digestKeyFile. If "
-                      "audit.digestKeyFile is not set, use digest.key in the state folder of the "
-                      "sidecar."),
-)  # fmt: skip
-
-
-def _filter_options(command: F) -> F:
-    """Add the options that select records, passed as `wanted` (a `RecordFilter`) and `moment`."""
-
-    @functools.wraps(command)
-    def call(**options: Any) -> object:  # noqa: ANN401, click's
-        names = ("since", "until", "decision", "reason", "route", "trace", "request", "parent",
-                 "action", "order")  # fmt: skip
-        key_file = options.pop("digest_key")
-        digests: dict[str, Any] = {
-            field: _keyed_digest(field, options.pop(field), key_file)
-            for field in ("subject", "tenant")
-        }
-        record_filter = RecordFilter(
-            types=frozenset(options.pop("types")), ends=frozenset(options.pop("ends")), **digests,
-            **{name: options.pop(name) for name in names},
-        )  # fmt: skip
-        return command(wanted=record_filter, **options)
-
-    for option in reversed(_FILTERS):
-        call = option(call)
-    return call  # type: ignore[return-value]
-
-
-def _keyed_digest(field: str, value: str | None, key_file: Path | None) -> str | None:
-    """Return the keyed digest that records contain instead of a subject or tenant."""
-    if value is None:
-        return None
-    if key_file is None:
-        raise click.UsageError(
-            f"--{field} needs --digest-key, because records contain only keyed digests"
-        )
-    try:
-        key = audit_policy.parse_key(b"".join(saved_text.filled_lines(key_file.read_bytes())))
-    except ProtocolError as error:
-        why = file_kind.mismatch(key_file, FileKind.HEX_KEY) or error.detail
-        raise CliError(f"not a digest key: {key_file}: {why}", BAD_DATA) from None
-    return audit_policy.keyed_digest(key, field.encode(), value.encode())
-
-
-def _search_logs(
-    folder: Path, wanted: RecordFilter, moment: int | str | None, totals: Stats
-) -> Iterator[tuple[bytes, Record]]:
-    """Yield the matching records of all logs in a folder."""
-    progress, has_moment = progress_reporter(), False
-    for journal in journal_set.find(folder):
-        requests = None
-        if moment is not None:
-            records = (entry for _, entry in search(journal, RecordFilter(), progress))
-            if (requests := in_flight.running_at(records, moment)) is None:
-                continue
-        has_moment = True
-        yield from search(journal, replace(wanted, requests=requests), progress, totals)
-    if not has_moment:
-        console.show_progress("")
-        console.print_text(f"the log contains no halt {moment}; use --kind halt", err=True)
-
+NOT_RECORDED = (
+    "requests for exempt health targets, which pass even during a halt",
+    "requests that reach the service without passing the gate",
+)
+SHOWN_MODELS = 20
 
 QUERY_EXAMPLES = """\b
 Examples:
   epochgate audit query AUDIT_FOLDER --since 15m --decision deny
   epochgate audit query AUDIT_FOLDER --end abort --reason halt-global   # cut by a halt
   epochgate audit query AUDIT_FOLDER --kind clear                       # who cleared what
+  epochgate audit query AUDIT_FOLDER --observed                         # served, though denied
 """
 
 
 @click.command(epilog=QUERY_EXAMPLES)
-@click.argument("folder", type=EXISTING_FOLDER)
-@_filter_options
+@search_options
 @click.option("-n", "--limit", type=click.IntRange(1), show_default="no limit",
               help="Maximum number of records to print.")  # fmt: skip
 @text_output_option
 @click.pass_context
-def query(
-    context: click.Context, folder: Path, *, wanted: RecordFilter, moment: int | str | None,
-    limit: int | None, output: str,
-) -> None:  # fmt: skip
-    """Print the records of the audit log in FOLDER, oldest first.
+def query(context: click.Context, *, search: Search, limit: int | None, output: str) -> None:
+    """Print the records of audit logs, one log after the other, oldest first.
 
-    If you use several filters, such as --since and --decision, the command prints only records that
-    match all filters. The records are not verified. With `-o json`, each line is the record as it
-    is stored. While a log has no space, denials are only counted, in a record of the type gap.
+    LOGS are journals, exports, or folders that contain them. If you use several filters, such as
+    --since and --decision, the command prints only records that match all filters. The records are
+    not verified. With `-o json`, each line is the record as it is stored. While a log has no space,
+    denials are only counted, in a record of the type gap.
 
-    Exit status 1: no record matches.
+    Exit status 1: no record matches. 65: a log was written with another digest key.
     """
-    shown, stats = 0, Stats()
-    for line, entry in _search_logs(folder, wanted, moment, stats):
+    shown, totals = 0, Stats()
+    for line, entry in search.records(totals):
         console.show_progress("")
         if output == "json":
             console.print_record(line)
         else:
-            console.print_text(format_record(entry))
+            where = f" at={quote(entry.inst)}" if len(search.logs) > 1 else ""
+            console.print_text(format_record(entry) + where)
         shown += 1
         if shown == limit:
-            return
-    _finish_progress(stats)
+            break
+    search.print_notes(totals)
     context.exit(0 if shown else 1)
 
 
 @click.command(epilog="\b\nExample:\n  epochgate audit stats AUDIT_FOLDER --since 1h")
-@click.argument("folder", type=EXISTING_FOLDER)
-@_filter_options
+@search_options
 @text_output_option
-def stats(folder: Path, wanted: RecordFilter, moment: int | str | None, output: str) -> None:
-    """Count the records of the audit log in FOLDER.
+def stats(search: Search, output: str) -> None:
+    """Count the records of audit logs.
 
-    If you use several filters, such as --since and --decision, the command counts only records that
-    match all filters. It also prints the disk usage of the log, and which records were pruned. The
-    records are not verified.
+    LOGS are journals, exports, or folders that contain them. If you use several filters, such as
+    --since and --decision, the command counts only records that match all filters. It also prints
+    what is not recorded, the disk usage of each log, and which records were pruned. The records are
+    not verified.
+
+    Exit status 65: a log was written with another digest key.
     """
     totals = Stats()
-    usages = {journal: _measure_journal(journal) for journal in journal_set.find(folder)}
-    for _, entry in _search_logs(folder, wanted, moment, totals):
-        totals.add(entry, wanted.reason)
-    _finish_progress(totals)
+    usages = {journal: _measure_journal(journal) for journal in search.logs}
+    for _, entry in search.records(totals):
+        totals.add(entry, search.wanted.reason)
+    search.print_notes(totals)
     if output == "json":
         print_json(
             {**_stats_json(totals), "journals": [_usage_json(*usage) for usage in usages.items()]}
         )
         return
     _print_stats(totals)
+    console.print_text(f"not recorded: {'; '.join(NOT_RECORDED)}")
     for usage in usages.items():
         _print_usage(*usage)
 
@@ -267,6 +99,9 @@ _Usage = tuple[DiskUsage, int, LogStart]  # disk usage, number of segments, star
 
 
 def _measure_journal(journal: Path) -> _Usage:
+    if segments.is_export(journal):
+        size = sum(path.stat().st_size for path in segments.data_files(journal))
+        return DiskUsage(size, disk_usage.measure(journal).free_bytes), 0, log_start.UNPRUNED
     return log_start.retry_if_pruned(
         journal,
         lambda start: (
@@ -289,18 +124,13 @@ def _usage_json(journal: Path, measured: _Usage) -> Mapping[str, object]:
 def _print_usage(journal: Path, measured: _Usage) -> None:
     use, count, start = measured
     disk_mb = f"{use.used_bytes / MB:,.1f} MB, {use.free_bytes / MB:,.1f} MB free"
-    console.print_text(f"{journal}: segments: {count}, {disk_mb}")
+    kind = "export" if segments.is_export(journal) else f"segments: {count}"
+    console.print_text(f"{journal}: {kind}, {disk_mb}")
     if start.pruned:
         console.print_text(
             f"  pruned: records 0 to {start.pruned - 1}, as record {start.record} confirms; "
             f"the first segment is {segments.name(start.boundary.segment)}"
         )
-
-
-def _finish_progress(totals: Stats) -> None:
-    console.show_progress("")
-    if totals.unreadable:
-        console.print_text(f"{totals.unreadable} lines are no records; see: audit verify", err=True)
 
 
 def _print_stats(totals: Stats) -> None:
@@ -314,7 +144,8 @@ def _print_stats(totals: Stats) -> None:
     )
     decisions = sum(totals.decisions.values())
     rows = [
-        (decision, reason and f"{reason} {BY_CODE[reason].slug}" if reason in BY_CODE else reason,
+        (LET_THROUGH if decision == "permit" and reason else decision,
+         reason and reason_name(reason),
          route or None, f"{count:,}", f"{count / decisions:.1%}")
         for (decision, reason, route), count in totals.decisions.most_common()
     ]  # fmt: skip
@@ -327,6 +158,8 @@ def _print_stats(totals: Stats) -> None:
         console.print_text(
             f"{totals.counted_denials:,} denials were only counted, because the log had no space"
         )
+    for line in _describe_requests(totals):
+        console.print_text(line)
     if totals.buckets:
         console.print_text(f"permitted requests took: {_describe_durations(totals)}")
     if (minute := totals.rate.busiest) is not None:
@@ -339,6 +172,26 @@ def _print_stats(totals: Stats) -> None:
         console.print_text(
             "also: " + ", ".join(f"{count:,} {kind}" for kind, count in others.items())
         )
+
+
+def _describe_requests(totals: Stats) -> Iterator[str]:
+    recorded = totals.records["decision"]
+    if totals.observed:
+        yield f"{totals.observed:,} {LET_THROUGH}: an enforced policy would have denied them"
+    if totals.models:
+        shown = totals.models.most_common(SHOWN_MODELS)
+        named = totals.models.total() + totals.other_models
+        counts = [(count, quote(name)) for name, count in shown]
+        counts += [(named - sum(count for _, count in shown), "for other models")]
+        counts += [(recorded - named, "without a recorded model")]
+        yield "models asked for: " + ", ".join(f"{n:,} {text}" for n, text in counts if n)
+    elif recorded:
+        yield "models asked for: none is recorded"
+    if totals.tests:
+        tools = ", ".join(f"{count:,} {quote(tool)}" for tool, count in totals.tests.most_common())
+        yield f"say that they are tests, and are in all counts: {tools}"
+    if 0 < totals.without_subject < recorded:
+        yield f"{totals.without_subject:,} of {recorded:,} decisions have no subject"
 
 
 def _describe_durations(totals: Stats) -> str:
@@ -358,6 +211,9 @@ def _stats_json(totals: Stats) -> Mapping[str, object]:
             for (decision, reason, route), count in totals.decisions.most_common()
         ],
         "ended": dict(totals.ended), "counted_denials": totals.counted_denials,
+        "observed": totals.observed, "models": dict(totals.models.most_common()),
+        "other_models": totals.other_models, "tests": dict(totals.tests),
+        "without_subject": totals.without_subject, "not_recorded": NOT_RECORDED,
         "permitted_us": {
             name: totals.percentile_us(share)
             for name, share in (("p50", 0.5), ("p90", 0.9), ("p99", 0.99))

@@ -56,6 +56,7 @@ _AUTHORITY = Default("--config", lambda values: values.authority_file, unless=("
 _SIDECAR = Default("--config", lambda values: values.sidecar_file, unless=("--state",))
 _TRUST = Default("--trust", lambda values: values.trust_file, unless=("--config",))
 _AUDIT = Default("folder", lambda values: values.audit_folder)
+_DIGEST_KEY = Default("--digest-key", lambda values: values.digest_key_file)
 _PEERS = (_AUTHORITY, replace(_TRUST, only_with=("--peer", "file")))
 # With --trust alone, a draft is written without the peers.
 _DRAFT = (replace(_AUTHORITY, unless=("--peer", "--trust")), _PEERS[1])
@@ -107,7 +108,15 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
         _keys("root", "--merge"),
     ),
     **dict.fromkeys(("trust show", "trust export"), (replace(_TRUST, option="file"),)),
-    **dict.fromkeys(("audit query", "audit stats", "audit tail", "audit verify"), (_AUDIT,)),
+    **dict.fromkeys(("audit tail", "audit verify"), (_AUDIT,)),
+    **dict.fromkeys(
+        ("audit query", "audit stats"),
+        (
+            replace(_AUDIT, option="folders"),
+            replace(_DIGEST_KEY, only_with=("--subject", "--tenant")),
+        ),
+    ),
+    "audit digest": (_DIGEST_KEY,),
     "audit prune": (_SIDECAR,),
     "audit lineage": (replace(_AUDIT, option="folders"),),
     "audit tlog-policy": (_AUDIT, _TRUST),

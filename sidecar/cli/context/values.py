@@ -12,6 +12,7 @@ from sidecar.authority import state_file
 from sidecar.cli.context.folder import Context, SigningRole
 from sidecar.cli.http_client import local_url
 from sidecar.cli.output import console
+from sidecar.cli.scaffold import accounts
 from sidecar.config import read
 from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.envelope import SIGNATURES_MAX
@@ -67,6 +68,14 @@ class Values:
         """The state folder of the authority, if the authority has run on this machine."""
         folder = self._authority.state_dir
         return folder if os.access(folder / state_file.FILE, os.R_OK) else None
+
+    @property
+    def digest_key_file(self) -> Path | None:
+        """The key with which the sidecars hash the names of callers and tenants."""
+        files = [self.authority_file.parent / accounts.DIGEST_KEY_FILE]
+        if (sidecar := self._sidecar) is not None:
+            files.insert(0, sidecar.audit.digest_key_file or sidecar.state_dir / "digest.key")
+        return next(filter(os.path.isfile, files), None)
 
     @property
     def new_keys_folder(self) -> Path | None:

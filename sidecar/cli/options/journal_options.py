@@ -1,6 +1,5 @@
 """Options of commands that read audit logs, the keys of these logs, and records as text lines."""
 
-import json
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
@@ -12,12 +11,21 @@ from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE
-from sidecar.cli.output import console
+from sidecar.cli.output import console, state_changes
 from sidecar.cli.output.console import BAD_DATA, UNVERIFIABLE, CliError
+from sidecar.cli.output.state_changes import quote
 from sidecar.core.log import note
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.record import OutcomeRecord, Record, StateChangeRecord
-from sidecar.core.reason import BY_CODE, ProtocolError
+from sidecar.core.log.record import (
+    MODEL_ANNOTATION,
+    TEST_ANNOTATION,
+    DecisionRecord,
+    OutcomeRecord,
+    Record,
+    StateChangeRecord,
+)
+from sidecar.core.reason import ProtocolError
+from sidecar.core.rules.enforcement import LET_THROUGH
 from sidecar.file_kind import FileKind
 
 MB = 1_000_000
@@ -118,25 +126,33 @@ def _record_fields(entry: Record) -> Iterator[str]:
         yield f"id={entry.decision_id}"
         return
     if isinstance(entry, StateChangeRecord):
-        # A sidecar gives the record of a clear the type `halt`.
-        is_clear = entry.type == "halt" and entry.detail.get("action") == "clear"
-        yield "clear" if is_clear else entry.type
-        yield json.dumps(entry.detail, sort_keys=True)
+        yield from state_changes.describe(entry, format_time)
         return
-    yield entry.decision
+    yield f"permit ({LET_THROUGH})" if entry.is_observed else entry.decision
     yield from _reason_name(entry.reason)
     yield f"{entry.method or '-'} {entry.path or '-'}"
     yield f"route={entry.route or '-'}"
     yield f"rule={entry.rule or '-'}"
     if isinstance(entry.clause, str):
         yield f"clause={entry.clause}"
+    yield from _annotations(entry)
     yield f"epoch={'-' if entry.epoch is None else entry.epoch.seq}"
     yield f"id={entry.decision_id}"
     if entry.parent_id is not None:
         yield f"parent={entry.parent_id}"
 
 
+def _annotations(entry: DecisionRecord) -> Iterator[str]:
+    others = dict(entry.annotations or {})
+    others.pop("traceparent", None)
+    for name, key in (("model", MODEL_ANNOTATION), ("test", TEST_ANNOTATION)):
+        if key in others:
+            yield f"{name}={quote(others.pop(key))}"
+    if others:
+        listed = ", ".join(f"{key}: {quote(value)}" for key, value in others.items())
+        yield f"annotations={{{listed}}}"
+
+
 def _reason_name(code: str | None) -> Iterator[str]:
     if code is not None:
-        reason = BY_CODE.get(code)
-        yield code if reason is None else f"{code} {reason.slug}"
+        yield state_changes.reason_name(code)

@@ -1,4 +1,7 @@
-"""Create the passwords and accounts with which sidecars and authorities log in to the peers."""
+"""Create the passwords and accounts with which sidecars and authorities log in to the peers.
+
+The key with which all sidecars hash the names of callers lies beside the passwords.
+"""
 
 import re
 from pathlib import Path
@@ -10,6 +13,7 @@ from sidecar.randomness import fresh_bytes
 
 READER, WRITER = "reader", "writer"
 FOLDER = "passwords"
+DIGEST_KEY_FILE = f"{FOLDER}/digest-key"
 _PASSWORD_BYTES = 32
 
 
@@ -25,10 +29,19 @@ def username(domain: str, account: str) -> str:
 
 def create_passwords(folder: Path) -> None:
     """Write a random password for each account that has none."""
-    (folder / FOLDER).mkdir(mode=0o700, exist_ok=True)
     for account in (READER, WRITER):
-        if not (file := folder / password_file(account)).exists():
-            atomic_file.replace(file, fresh_bytes(_PASSWORD_BYTES).hex().encode() + b"\n")
+        _create_secret(folder / password_file(account))
+
+
+def create_digest_key(folder: Path) -> None:
+    """Write a random key for the digests of callers and tenants, unless there is one."""
+    _create_secret(folder / DIGEST_KEY_FILE)
+
+
+def _create_secret(file: Path) -> None:
+    file.parent.mkdir(mode=0o700, exist_ok=True)
+    if not file.exists():
+        atomic_file.replace(file, fresh_bytes(_PASSWORD_BYTES).hex().encode() + b"\n")
 
 
 def acl_rules(folder: Path, domain: str) -> list[str]:

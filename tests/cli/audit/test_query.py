@@ -1,6 +1,7 @@
 """`epochgate audit query`, `stats` and `export`, run as commands."""
 
 import json
+from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
@@ -70,7 +71,7 @@ def test_since_accepts_a_duration_before_now(folder: Path) -> None:
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (("--since", "soon"), "must be like 15m, 2h, 1d or 2026-"),
+        (("--since", "soon"), "must be like 15m (15 minutes ago), 10:42"),
         (("--reason", "EG999"), "is no reason code; see: epochgate explain"),
         (("--type", "rumour"), "is not one of"),
     ],
@@ -123,9 +124,20 @@ def test_stats_without_matches_print_a_message(folder: Path) -> None:
 
 
 def test_several_journals_are_counted_together(tmp_path: Path) -> None:
-    for name in ("worker-0", "worker-1"):
-        make_journal(tmp_path / name, 3, 3)
-    assert json.loads(call("stats", tmp_path, "-o", "json").stdout)["records"] == {"decision": 6}
+    make_journal(tmp_path / "worker-0", 3, 3)
+    with closing(journals.open_journal(tmp_path / "worker-1")) as journal:
+        recorder = journals.make_recorder(journal, Gate())
+        recorder.record_decision(journals.DENIAL, None, None, builders.now())
+    for logs in ([tmp_path], [tmp_path / "worker-0", tmp_path / "worker-1", tmp_path]):
+        assert json.loads(call("stats", *logs, "-o", "json").stdout)["records"] == {"decision": 4}
+
+
+def test_records_of_both_an_archive_and_its_pruned_journal_count_once(tmp_path: Path) -> None:
+    make_journal(tmp_path / "archive", 15, 15)
+    lines, start = make_pruned(tmp_path / "journal")
+    assert 0 < start.pruned < 15
+    found = call("query", tmp_path, "-o", "json").stdout_bytes.splitlines()
+    assert found == lines
 
 
 def test_export_prints_the_number_of_records(folder: Path, tmp_path: Path) -> None:
