@@ -108,7 +108,15 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
         _keys("root", "--merge"),
     ),
     **dict.fromkeys(("trust show", "trust export"), (replace(_TRUST, option="file"),)),
-    **dict.fromkeys(("audit tail", "audit verify"), (_AUDIT,)),
+    "audit tail": (_AUDIT,),
+    "audit verify": (
+        replace(_AUDIT, option="logs"),
+        # For logs that the user names, the authority's records are read only for a period.
+        *(replace(one, unless=(*one.unless, "logs")) for one in _RECORDS_OF_AUTHORITY),
+        *(replace(one, only_with=("--since", "--until")) for one in _RECORDS_OF_AUTHORITY),
+        replace(_TRUST, only_with=("--governance",)),
+    ),
+    "audit compare": (replace(_AUDIT, option="logs"), *_RECORDS_OF_AUTHORITY),
     **dict.fromkeys(
         ("audit query", "audit stats"),
         (
