@@ -12,6 +12,7 @@ from typing import TypeVar
 
 from sidecar.audit.format import checkpoints, log_start, segments
 from sidecar.audit.read import tail
+from sidecar.audit.store.stored_log import CONFLICT
 from sidecar.core.log import checkpoint, note, record
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
@@ -29,6 +30,7 @@ class Copy:
         origin: Name of the log; None if no file contains it.
         pruned: Index of the first record in the folder.
         signed: Number of records under the checkpoint.
+        has_conflict: Whether a log store has refused other records for this log.
     """
 
     folder: Path
@@ -37,6 +39,7 @@ class Copy:
     stored_key: NoteKey | None
     pruned: int
     signed: int
+    has_conflict: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +116,8 @@ def _describe(folder: Path, shown: str) -> Copy:
     start = _unless_damaged(lambda: log_start.read(folder)) or log_start.UNPRUNED
     origin = stated.origin if stated else key.name if key else None
     origin = origin or _unless_damaged(lambda: _origin_in_records(folder))
-    return Copy(folder, shown, origin, key, start.pruned, stated.size if stated else 0)
+    signed, has_conflict = stated.size if stated else 0, (folder / CONFLICT).exists()
+    return Copy(folder, shown, origin, key, start.pruned, signed, has_conflict)
 
 
 def _stated_checkpoint(folder: Path) -> Checkpoint | None:

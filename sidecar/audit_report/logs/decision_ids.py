@@ -19,6 +19,7 @@ from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record
 PIECE_MAX = 1024 * 1024  # characters; a longer line is read in pieces
 PROGRESS_LINES = 50_000
 CANDIDATES_MAX = 5
+GUESSES_MAX = 1_000  # processes; each guess looks at all logs that lack records
 
 # The characters around an ID exclude parts of trace headers, such as `…-e457b5a2e4d86bd1-1`.
 _ID = re.compile(r"(?<![0-9a-f-])([0-9a-f]{16})-(0|[1-9][0-9]{0,15})(?![0-9a-z-])")
@@ -199,7 +200,8 @@ class Comparer:
         for boot, indexes in sorted(self._waiting.items()):
             log = by_name.get(self._log_of_boot.get(boot, ""))
             by_reason: dict[tuple[str, tuple[str, ...]], list[Difference]] = {}
-            guess = _guess(indexes, incomplete) if indexes and log is None else ("", ())
+            candidates = incomplete if len(groups) < GUESSES_MAX else []
+            guess = _guess(indexes, candidates) if indexes and log is None else ("", ())
             for index, line in sorted(indexes.items()):
                 reason = guess if log is None else (_why_absent(index, log), (log.name,))
                 entry = Difference(log_record.decision_id(boot, index), line)

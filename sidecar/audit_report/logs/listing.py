@@ -57,6 +57,7 @@ class Listing:
         assert governance.trust is not None, "nothing is verified without a trust document"
         self._governance = governance
         lists = governance.instances
+        self._runs = list(self._find_runs())
         self.domain = governance.trust.domain
         self.has_folders = bool(governance.folders)
         self.logs = _by_origin(lists.entries)
@@ -77,21 +78,18 @@ class Listing:
         """Return whether the governance logs show that no authority ran in an uncovered time."""
         if self._governance.faults or not self._has_all_authorities(first_ms, last_ms):
             return False
-        for start_ms, stop_ms in self._runs():
-            listed = [
-                span
-                for span in self.covered
-                if start_ms <= span.last_ms and span.first_ms <= stop_ms
-            ]
+        for start_ms, stop_ms in self._runs:
             if start_ms >= last_ms or stop_ms <= first_ms:
                 continue
+            run = Period(start_ms, stop_ms + 1)
+            listed = [span for span in self.covered if run.overlaps(span.first_ms, span.last_ms)]
             is_starting = listed and last_ms <= listed[0].first_ms <= start_ms + _START_MAX_MS
             is_stopping = listed and stop_ms - _START_MAX_MS <= listed[-1].last_ms <= first_ms
             if not (is_starting or is_stopping):
                 return False
         return True
 
-    def _runs(self) -> Iterator[tuple[int, int]]:
+    def _find_runs(self) -> Iterator[tuple[int, int]]:
         """Yield from when to when each authority process can have run."""
         for log in self._governance.logs:
             start_ms = None

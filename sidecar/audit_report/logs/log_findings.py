@@ -74,6 +74,12 @@ class GivenLog:
                     f"{fault.why}). Keep the folder as evidence, and look for another copy."
                 )
                 yield self._finding("damaged", "not complete", text)
+            if copy.has_conflict:
+                text = (
+                    f"The log store refused records that contradict those in {copy.shown}, so the "
+                    "log may have a second history. Add the log from the disk of the sidecar."
+                )
+                yield self._finding("conflict", "not provable", text)
         if (fork := reader.find_fork()) is not None:
             one, other, size = fork
             text = (

@@ -13,7 +13,7 @@ Comparison = Literal["matches", "differs", "beyond the end", "pruned", "not sign
 FindingKind = Literal[
     # about one log
     "damaged", "missing", "ends early", "contradicted", "two histories", "pruned", "unsigned",
-    "open end", "unlisted", "other key", "not counted", "remembered",
+    "open end", "unlisted", "other key", "not counted", "remembered", "conflict",
     # about the lists of instances
     "no list", "list fault", "not covered",
 ]  # fmt: skip

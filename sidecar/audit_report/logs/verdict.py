@@ -23,6 +23,7 @@ _PHRASES: Mapping[FindingKind, tuple[str, str]] = {
     "ends early": ("ends too early", "end too early"),
     "contradicted": ("contradicts what was remembered", "contradict what was remembered"),
     "two histories": ("has two histories", "have two histories"),
+    "conflict": ("has a conflict in the log store", "have conflicts in the log store"),
     "pruned": ("lacks pruned records", "lack pruned records"),
     "unsigned": ("has records that are not signed", "have records that are not signed"),
     "open end": ("has no confirmed end", "have no confirmed end"),

@@ -248,6 +248,11 @@ def test_copies_that_differ_are_two_histories(fleet):
     assert reasons(fleet.check()) == ["not complete", "two histories"]
 
 
+def test_a_conflict_that_a_log_store_noted_is_not_provable(fleet):
+    (fleet.pods[0].folder / "conflict").write_bytes(b"a refused request")
+    assert reasons(fleet.check()) == ["not provable", "conflict"]
+
+
 def restart(fleet, *, stop):
     if stop:
         fleet.authority.log.add("stop", at=12 * MINUTE + 100)
