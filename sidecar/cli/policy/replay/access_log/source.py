@@ -4,37 +4,27 @@ Each line is recognised by itself, because servers mix their requests with other
 without a request are counted, and the report names the first of them.
 """
 
-import bz2
-import gzip
-import io
-import lzma
-import sys
-import zlib
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import IO, cast
 
-from sidecar import file_kind, saved_text
+from sidecar import file_kind
+from sidecar.cli.options.log_files import STANDARD_INPUT, open_text
 from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.cli.policy.replay.access_log import json_lines
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
 from sidecar.cli.policy.replay.denials import Denials
 from sidecar.cli.policy.replay.progress import Progress
 
-STANDARD_INPUT = Path("-")
 LINE_MAX = 256 * 1024  # characters
 TELL_LINES = 10_000
 
-_MAGIC_BYTES = 6
 _NO_FORMAT = (
     "no line contains a request; the command reads the common and combined formats, the default "
     "formats of Envoy, uvicorn and Ollama, and one JSON object per line with a method and a path "
     "(`jq -c` writes such lines)"
 )
-_ARCHIVES = {b"\x28\xb5\x2f\xfd": ("zstd", "zstdcat"), b"PK\x03\x04": ("zip", "unzip -p")}
 
 
 @dataclass(slots=True)
@@ -107,44 +97,11 @@ def replay(
 
 def _lines(path: Path, name: str) -> Iterator[str]:
     """Yield each line without white space at its ends. Of a very long one, yield the beginning."""
-    try:
-        with ExitStack() as opened:
-            raw = (
-                sys.stdin.buffer
-                if path == STANDARD_INPUT
-                else opened.enter_context(path.open("rb"))
-            )
-            content = _decompressed(opened.enter_context(_peekable(raw)), name)
-            encoding = saved_text.encoding_of(content.peek(4)[:4])
-            errors = "surrogateescape" if encoding == "utf-8" else "replace"
-            text = opened.enter_context(io.TextIOWrapper(content, encoding, errors))
-            while line := text.readline(LINE_MAX):
-                yield line.lstrip("\ufeff\0").strip()  # logrotate's copytruncate can leave zeros
-                while line and not line.endswith("\n"):
-                    line = text.readline(LINE_MAX)
-    except (EOFError, gzip.BadGzipFile, zlib.error, lzma.LZMAError):
-        problem = "the compressed data is damaged or incomplete; copy the file again"
-        raise _error(name, problem) from None
-    except OSError as error:
-        raise _error(name, error.strerror or str(error)) from None
-
-
-def _peekable(stream: IO[bytes] | io.BufferedIOBase) -> io.BufferedReader:
-    return io.BufferedReader(cast("io.RawIOBase", stream))
-
-
-def _decompressed(stream: io.BufferedReader, name: str) -> io.BufferedReader:
-    start = stream.peek(_MAGIC_BYTES)
-    if start.startswith(b"\x1f\x8b"):
-        return _peekable(gzip.GzipFile(fileobj=stream))
-    if start.startswith(b"BZh"):
-        return _peekable(bz2.BZ2File(stream))
-    if start.startswith(b"\xfd7zXZ\0"):
-        return _peekable(lzma.LZMAFile(stream))
-    for magic, (kind, command) in _ARCHIVES.items():
-        if start.startswith(magic):
-            raise _error(name, f"is a {kind} file; pipe `{command} FILE` into --access-log -")
-    return stream
+    with open_text(path, f"--access-log: {name}", "--access-log -") as text:
+        while line := text.readline(LINE_MAX):
+            yield line.lstrip("\ufeff\0").strip()  # logrotate's copytruncate can leave zeros
+            while line and not line.endswith("\n"):
+                line = text.readline(LINE_MAX)
 
 
 def _error(name: str, problem: str) -> CliError:
