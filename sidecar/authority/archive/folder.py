@@ -3,8 +3,11 @@
     blobs/DIGEST                 what the current epoch names: policies, routes, service index
     history/NUMBER-epoch-DIGEST  the envelope of an epoch
     history/NUMBER-blob-DIGEST   a blob that the epoch with this number no longer names
+    kept/NUMBER-epoch-DIGEST     an epoch that is too old for the history
+    kept/DIGEST                  any other blob that an epoch has named
 
-Each file is named after its digest, so a damaged file is noticed and ignored.
+Each file is named after its digest, so a damaged file is noticed and ignored. The history refills
+peers, and is limited. What leaves it is kept, because the governance log still names it.
 """
 
 import re
@@ -50,6 +53,7 @@ class ArchiveFolder:
 
     def __init__(self, state_dir: Path) -> None:
         self.blobs_path, self.history_path = state_dir / "blobs", state_dir / "history"
+        self.kept_path = state_dir / "kept"
         self.current: frozenset[str] = frozenset()
         self.history: list[Copy] = []
 
@@ -94,22 +98,47 @@ class ArchiveFolder:
         self._add(copy)
 
     def prune(self, seq: int) -> None:
-        """Remove epochs that no sidecar would fetch, and the oldest blobs beyond the limit.
+        """Move epochs that no sidecar would fetch, and the blobs beyond the limit, to `kept`.
 
         Raises:
-            OSError: a file cannot be removed.
+            OSError: a file cannot be moved.
         """
-        kept, blob_bytes = [], 0
+        remaining, blob_bytes = [], 0
         for copy in reversed(self.history):
             path = self.history_path / copy.name
             with suppress(FileNotFoundError):
                 blob_bytes += path.stat().st_size if copy.kind == "blob" else 0
                 is_too_much = copy.kind == "blob" and blob_bytes > OLD_BLOBS_MAX_BYTES
-                if is_too_much or copy.seq < seq - LINKS_MAX:
-                    path.unlink()
+                if not is_too_much and copy.seq >= seq - LINKS_MAX:
+                    remaining.append(copy)
                 else:
-                    kept.append(copy)
-        self.history = kept[::-1]
+                    self.kept_path.mkdir(mode=0o700, exist_ok=True)
+                    name = copy.sha256 if copy.kind == "blob" else copy.name
+                    path.replace(self.kept_path / name)
+        self.history = remaining[::-1]
+
+    def has_kept_epoch(self, seq: int) -> bool:
+        """Return whether an epoch with this number has left the history."""
+        return any(self.kept_path.glob(f"{seq}-epoch-*"))
+
+    def keep(self, blobs: Mapping[str, bytes]) -> None:
+        """Write blobs of earlier epochs.
+
+        Raises:
+            OSError: a file cannot be written.
+        """
+        self.kept_path.mkdir(mode=0o700, exist_ok=True)
+        for sha256, raw in blobs.items():
+            atomic_file.replace(self.kept_path / sha256, raw)
+
+    def list_blobs(self) -> dict[str, Path]:
+        """Return digest -> file of all stored blobs. The content is not checked."""
+        old = (copy for copy in self.history if copy.kind == "blob")
+        return {
+            **{file.name: file for file in _list(self.kept_path)},
+            **{copy.sha256: self.history_path / copy.name for copy in old},
+            **{sha256: self.blobs_path / sha256 for sha256 in self.current},
+        }
 
     def read(self, copy: Copy) -> bytes | None:
         """Return a file of the history, or None if it is damaged; it is then forgotten."""

@@ -48,7 +48,7 @@ async def read_index(
             (await peer_objects.read_blobs(peers, trust, [sha256]))[sha256]
         )
         parts = {letter: part for letter, part in index.items() if letter in letters or not only}
-        raws = await _read_sized(
+        raws = await read_sized(
             peers, trust, dict.fromkeys(parts.values(), services.PART_MAX_BYTES)
         )
         return {
@@ -58,11 +58,16 @@ async def read_index(
             if service in only or not only
         }
     except (KeyError, ProtocolError):
-        raise LostIndexError(
-            f"no peer has a valid list of the services with an entry in epoch {epoch.seq}; a "
-            "running authority writes it to the peers again. If no authority has it, return all "
-            "services to the default: epochgate epoch issue --remove 'entry:*'"
-        ) from None
+        raise lost_index(epoch.seq) from None
+
+
+def lost_index(seq: int) -> LostIndexError:
+    """Return the error for an epoch whose service index cannot be read."""
+    return LostIndexError(
+        f"no peer has a valid list of the services with an entry in epoch {seq}; a running "
+        "authority writes it to the peers again. If no authority has it, return all services to "
+        "the default: epochgate epoch issue --remove 'entry:*'"
+    )
 
 
 async def read_entries(
@@ -75,14 +80,13 @@ async def read_entries(
         for entry in entries.values()
         for sha256, size in services.entry_sizes(entry, profile.MAX_BYTES).items()
     }
-    return (
-        ServiceEntries(entries, await _read_sized(peers, trust, sizes)) if entries else NO_ENTRIES
-    )
+    return ServiceEntries(entries, await read_sized(peers, trust, sizes)) if entries else NO_ENTRIES
 
 
-async def _read_sized(
+async def read_sized(
     peers: Sequence[PeerLike], trust: Trust, sizes: Mapping[str, int]
 ) -> dict[str, bytes]:
+    """Return the blobs that a peer has, given digest -> size; large ones take several reads."""
     blobs: dict[str, bytes] = {}
     for batch in _batches(sizes):
         blobs |= await peer_objects.read_blobs(peers, trust, batch)

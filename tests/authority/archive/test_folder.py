@@ -2,6 +2,7 @@
 
 from sidecar.authority.archive import folder as archive
 from sidecar.authority.archive.folder import ArchiveFolder, Copy
+from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.core import canonical
 from tests import builders
 from tests.entries import publish
@@ -55,3 +56,8 @@ def test_the_history_is_limited_in_epochs_and_in_bytes(tmp_path, monkeypatch):
     history = reopened(tmp_path)[0].history
     assert [copy.seq for copy in history if copy.kind == "epoch"] == [3, 4, 5, 6]
     assert [folder.read(copy) for copy in history if copy.kind == "blob"] == [b"blob 4", b"blob 5"]
+    # An auditor still finds all that has left the history.
+    public = GovernanceFolder(tmp_path)
+    blobs = by_digest(*(b"blob %d" % seq for seq in range(1, 7)))
+    assert {sha256: public.blob(sha256) for sha256 in blobs} == blobs
+    assert list(public.envelopes()) == [FIRST.raw] * 6

@@ -1,9 +1,13 @@
 """An authority writes earlier epochs and their files to a real peer that has lost them."""
 
+from dataclasses import replace
+
 import pytest
 
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
+from sidecar.authority.evidence.folder import GovernanceFolder
+from sidecar.core import canonical
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.sync.redis_client import Peer
 from tests import builders
@@ -52,6 +56,23 @@ async def test_after_a_restart_an_empty_peer_gets_all_earlier_epochs_and_old_fil
     earlier = [valkey.do("GET", f"eg:{{test}}:epoch:{one.epoch.sha256}") for one in CHAIN]
     assert earlier == [*(one.raw for one in CHAIN[:3]), None]  # the issuer writes the current one
     assert valkey.do("GET", blob_key(OLD)) == OLD
+
+
+async def test_the_files_of_an_epoch_that_was_never_current_here_are_kept(start, tmp_path):
+    authority = start()
+    await authority.adopt(CHAIN[3])
+    assert GovernanceFolder(tmp_path).blob(canonical.digest(OLD)) is None
+    await authority.keeper.complete()
+    assert GovernanceFolder(tmp_path).blob(canonical.digest(OLD)) == OLD
+
+
+async def test_epochs_that_no_peer_had_at_first_are_fetched_later(start, tmp_path, valkey):
+    authority, key = start(), f"eg:{{test}}:epoch:{CHAIN[1].epoch.sha256}"
+    objects = {name: raw for name, raw in CHAIN[3].objects.items() if name != key}
+    await authority.adopt(replace(CHAIN[3], objects=objects))
+    valkey.do("SET", key, CHAIN[1].raw)
+    await authority.keeper.complete()
+    assert set(GovernanceFolder(tmp_path).envelopes()) == {one.raw for one in CHAIN}
 
 
 async def test_nothing_is_written_to_a_peer_that_has_the_history(start, valkey):
