@@ -6,7 +6,7 @@
   last key rotation, when the sidecar accepted it.
 * Missing envelopes are listed as unchecked. Envelopes that contradict the record are errors.
 
-This does not show that the decision was right: a proof contains neither the policy nor the request.
+This does not show that the decision was right: a proof does not contain the whole request.
 """
 
 import re
@@ -21,10 +21,13 @@ from sidecar.core.envelope import VerifiedPayload
 from sidecar.core.instant import WallMs
 from sidecar.core.log.provenance import Provenance
 from sidecar.core.log.record import BeatRef, DecisionRecord, EpochRef
-from sidecar.core.objects import beat, epoch, report, services, trust
+from sidecar.core.objects import beat, epoch, report, services, signers, trust
 from sidecar.core.objects.services import NO_ENTRY, Entry
+from sidecar.core.objects.signers import SignedBy
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
+
+UNCHECKED_ROUTES = "the route table in this file: only the verified epoch has its digest"
 
 # The name of a log ends with the service, the ID of the instance key, and possibly the worker.
 _ORIGIN = re.compile(r".*/([^/]+)-[0-9a-f]{16}(-[^/]+)?")
@@ -57,21 +60,32 @@ def check(record: DecisionRecord, provenance: Provenance, pinned: Trust) -> Find
     findings = Findings([], [])
     recorded_at = WallMs(record.ts)
     chain = _trust_chain(record, provenance, pinned, findings)
+    own = None
     if record.epoch is None or provenance.epoch is None:
         findings.unchecked.append(
             "the epoch: the record refers to none, or this file does not contain it"
         )
     else:
-        payload = _verify_envelope(provenance.epoch, _Kind.EPOCH, chain, recorded_at)
-        _check_epoch(record, record.epoch, payload, provenance, findings, pinned=pinned)
+        payload, signed_by = _verify_envelope(provenance.epoch, _Kind.EPOCH, chain, recorded_at)
+        own = _check_epoch(
+            record, record.epoch, payload, provenance, findings, pinned=pinned, signed_by=signed_by
+        )
+    if provenance.routes is not UNSET:
+        _check_routes(provenance.routes, own, findings)
     if record.beat is None or provenance.beat is None:
         findings.unchecked.append(
             "the beat: the record refers to none, or its log does not keep beats"
         )
     else:
-        payload = _verify_envelope(provenance.beat, _Kind.BEAT, chain, recorded_at)
+        payload, _ = _verify_envelope(provenance.beat, _Kind.BEAT, chain, recorded_at)
         _check_beat(record, record.beat, payload, findings, pinned=pinned)
     return findings
+
+
+def service_of(log: str) -> str:
+    """Return the service in the name of a log; empty if the name has none, or may have cut it."""
+    match = _ORIGIN.fullmatch(log)
+    return match[1] if match and len(match[1]) < report.LABEL_LETTERS else ""
 
 
 def _trust_chain(
@@ -94,15 +108,19 @@ def _trust_chain(
     return chain
 
 
-def _verify_envelope(text: str, kind: "_Kind", chain: list[Trust], at: WallMs) -> VerifiedPayload:
+def _verify_envelope(
+    text: str, kind: "_Kind", chain: list[Trust], at: WallMs
+) -> tuple[VerifiedPayload, SignedBy]:
     parsed = envelope.parse(text.encode(), kind.max_bytes)
     failure: ProtocolError | None = None
     for document in chain:
         opener = document.open_single if kind is _Kind.BEAT else document.open
         try:
-            return opener(parsed, kind.role, kind.payload_type, at)
+            payload = opener(parsed, kind.role, kind.payload_type, at)
         except ProtocolError as error:
             failure = failure or error
+        else:
+            return payload, signers.signed_by(document.body, kind.role, payload.signers)
     assert failure is not None, "a chain has at least the document that was given"
     raise ProtocolError(failure.reason, f"{kind.role.value}: {failure.detail}")
 
@@ -125,28 +143,35 @@ def _check_epoch(
     findings: Findings,
     *,
     pinned: Trust,
-) -> None:
+    signed_by: SignedBy,
+) -> epoch.Predicate | None:
+    """Return the epoch as it applies to the service of the record; None if that is not known."""
     opened = epoch.parse(payload)
     _check_domain("the epoch", opened.predicate.domain, pinned)
     _check_same("the epoch", (named.seq, named.sha), (opened.seq, opened.sha256))
-    signers = len(payload.signers)
-    findings.checked.append(
-        f"epoch {opened.seq} is signed by {signers} epoch keys, and is the one in the record"
-    )
-    if opened.predicate.services is UNSET:
-        _check_same("the policy", record.policy_sha, opened.predicate.policy.sha256)
-        findings.checked.append("the policy in the record is the one of this epoch")
-        return
-    service = match[1] if (match := _ORIGIN.fullmatch(record.inst)) else ""
-    if provenance.services is UNSET or not 0 < len(service) < report.LABEL_LETTERS:
-        findings.unchecked.append("the policy: this file does not lead to the entry of the service")
-        return
-    entry = _find_entry(opened.predicate.services.sha256, service, provenance.services)
-    own = services.apply_entry(opened.predicate, entry)
+    findings.checked.append(f"epoch {opened.seq} is the one in the record; signed by {signed_by}")
+    own, owner = opened.predicate, ""
+    if own.services is not UNSET:
+        service = service_of(record.inst)
+        if provenance.services is UNSET or not service:
+            unchecked = "the policy: this file does not lead to the entry of the service"
+            findings.unchecked.append(unchecked)
+            return None
+        entry = _find_entry(own.services.sha256, service, provenance.services)
+        own, owner = services.apply_entry(own, entry), f" for service {service}"
     _check_same("the policy", record.policy_sha, own.policy.sha256)
-    findings.checked.append(
-        f"the policy in the record is the one of this epoch for service {service}"
-    )
+    findings.checked.append(f"the policy in the record is the one of this epoch{owner}")
+    return own
+
+
+def _check_routes(text: str, own: epoch.Predicate | None, findings: Findings) -> None:
+    if own is None:
+        findings.unchecked.append(UNCHECKED_ROUTES)
+        return
+    if canonical.digest(text.encode()) != own.routes.sha256:
+        detail = "the route table in this file is not the one that the epoch names"
+        raise ProtocolError(Reason.AUDIT_INCONSISTENT, detail)
+    findings.checked.append("the route table in this file has the digest in the epoch")
 
 
 def _find_entry(index_sha256: str, service: str, texts: Sequence[str]) -> Entry:

@@ -132,4 +132,15 @@ def check(bundle: ProofBundle, keys: Mapping[str, NoteKey]) -> list[str]:
         "the record is canonical, and its number and decision ID match its position",
         f"the checkpoint of {signed.origin} over {signed.size} records is signed by its key",
         f"the record is number {proof.index} of these (RFC 6962 inclusion proof)",
+        *_check_policy(bundle),
     ]
+
+
+def _check_policy(bundle: ProofBundle) -> list[str]:
+    text = bundle.provenance.policy
+    if text is UNSET:
+        return []
+    if canonical.digest(text.encode()) != getattr(bundle.record, "policy_sha", None):
+        detail = "the policy in this file is not the one in the record"
+        raise ProtocolError(Reason.AUDIT_INCONSISTENT, detail)
+    return ["the policy in this file has the digest in the record"]

@@ -20,8 +20,10 @@ from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.services import NO_ENTRY, Entry
 from sidecar.core.reason import ProtocolError
+from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import MAX_BYTES
 from sidecar.core.rules.policy_body import PERCENT_MAX, PolicyBody
+from sidecar.core.rules.rollout import rollout_variant
 
 Enforcement = Literal["enforced", "observed", "partly observed", "unknown"]
 ENFORCED: Final = "enforced"
@@ -30,13 +32,22 @@ PARTLY_OBSERVED: Final = "partly observed"
 UNKNOWN: Final = "unknown"
 LET_THROUGH = "let through, only observed"  # a permit that only observe mode gave
 
+_OBSERVE = b'"mode":"observe"'  # sidecars accept only canonical JSON, which has no other spelling
+
 FindBlob = Callable[[str], bytes | None]  # returns the bytes with a digest, if they are at hand
 
 
-def of_policy(raw: bytes | None) -> Enforcement:
-    """Return the word for a policy bundle alone; None stands for a bundle that is missing."""
+def of_policy(raw: bytes | None, key_id: str = "") -> Enforcement:
+    """Return the word for a policy bundle alone.
+
+    Args:
+        raw: The bundle; None if it is missing.
+        key_id: The key of one instance, which selects its variant of a rollout; empty for all.
+    """
     if raw is None:
         return UNKNOWN
+    if _OBSERVE not in raw:  # saves parsing thousands of policies for each epoch
+        return ENFORCED
     try:
         body = canonical.load(raw, PolicyBody, MAX_BYTES)
     except ProtocolError:
@@ -44,6 +55,9 @@ def of_policy(raw: bytes | None) -> Enforcement:
     shares = [(body, PERCENT_MAX)]
     if body.rollout is not UNSET:
         percent = body.rollout.percent
+        if key_id:
+            variant = rollout_variant(body.name, body.rollout, Workload(key_id=key_id))
+            percent = PERCENT_MAX if variant == "within" else 0
         shares = [(body, percent), (body.rollout.otherwise, PERCENT_MAX - percent)]
     return combine(ENFORCED if one.mode is UNSET else OBSERVED for one, share in shares if share)
 
@@ -58,6 +72,13 @@ def of_epoch(predicate: Predicate, find: FindBlob, service: str | None = None) -
     scope = predicate.scope.services if service is None else (service,)
     digests = policy_digests(predicate.policy.sha256, entries, scope)
     return combine(of_policy(find(sha256)) for sha256 in digests)
+
+
+def of_entry(predicate: Predicate, entry: Entry, find: FindBlob) -> Enforcement:
+    """Return the word for the service with this entry."""
+    if predicate.enforcement == "observe":
+        return OBSERVED
+    return of_policy(find((entry.policy or predicate.policy).sha256))
 
 
 def policy_digests(default: str, entries: Mapping[str, Entry], scope: Iterable[str]) -> set[str]:

@@ -13,15 +13,19 @@ Rules:
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 import msgspec
 from msgspec import UNSET
 
 from sidecar.core import canonical
-from sidecar.core.decision.gate import Decision, Denial, Exempt, Permit, decide
-from sidecar.core.log.record import DecisionRecord
+from sidecar.core.decision.gate import Decision, Denial, Exempt, Permit, decide, is_observe_mode
+from sidecar.core.decision.partial_halts import compile_halts
+from sidecar.core.decision.snapshot import Snapshot
+from sidecar.core.log.record import DecisionRecord, RolloutVariant
+from sidecar.core.objects.epoch import Predicate
+from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.core.request.parent_decision import NO_CLAIM, ParentClaim
 from sidecar.core.rules.evaluation_context import (
@@ -60,11 +64,15 @@ class Assumptions:
         routes: The route table to use; None: every path has a route.
         workload: The workload that got the requests; empty fields are unknown.
         listed: The headers that earlier policies recorded, by the digest of the policy.
+        epoch: The epoch whose tenants and enforcement apply; None: all tenants, and enforced.
+        variant: The variant of a rollout to use; None: the policy itself.
     """
 
     routes: RouteTable | None = None
     workload: Workload = UNKNOWN_WORKLOAD
     listed: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    epoch: Predicate | None = None
+    variant: RolloutVariant | None = None
 
 
 class Candidate:
@@ -77,20 +85,24 @@ class Candidate:
     Attributes:
         policy: The compiled policy.
         table: The route table of the replay.
+        observes: Whether the policy or the epoch is in observe mode.
         reads_headers: Whether a decision can depend on more than method and path.
     """
 
     def __init__(self, raw: bytes, assumptions: Assumptions) -> None:
         table = AnyRoute() if assumptions.routes is None else assumptions.routes
         body = canonical.load(raw, PolicyBody, MAX_BYTES)
+        if assumptions.variant == "otherwise" and body.rollout is not UNSET:
+            body = body.rollout.otherwise
         # Expressions read their values from the current record. All else works as in a sidecar.
         getters = {name: partial(self._value, name) for name in GETTERS}
         self.policy = Policy(body, raw, assumptions.workload, getters)
         self._assumptions = assumptions
         self.table = table
-        self._snapshot = Fixture().snapshot(self.policy, table)
+        self._snapshot = _make_snapshot(self.policy, table, assumptions.epoch)
+        self.observes = is_observe_mode(self._snapshot)
         self._now = Fixture().now
-        self._budget_values = _budget_values(body)
+        self._budget_values = _budget_values(body, assumptions.epoch)
         has_header_rules = any(rule.headers for rule in self.policy.rules)
         self.reads_headers = (
             self.policy.has_expressions or has_header_rules or bool(self._budget_values)
@@ -155,8 +167,8 @@ class Candidate:
         head = request.head()
         is_exempt = head.method in EXEMPT_METHODS and head.target in self.table.exempt
         if not is_exempt:
-            checks_parent = self.policy.parent is not None
-            head.parent = ParentClaim("permit", request.parent_id()) if checks_parent else NO_CLAIM
+            parent_id = "" if self.policy.parent is None else request.parent_id()
+            head.parent = ParentClaim("permit", parent_id) if parent_id else NO_CLAIM
             for read in self._budget_values:
                 read(request)  # raises an error if the value is missing; the gate would deny
         decision = decide(self._snapshot, head, self._now)
@@ -186,15 +198,24 @@ class Candidate:
         return f"not of the policy: {record.reason}{slug}"
 
 
-def _budget_values(body: PolicyBody) -> list[Callable[[PartialRequest], str]]:
-    """Return functions that read the values which the budgets of a policy check."""
-    budgets = body.budgets
-    if not isinstance(budgets, BudgetsBody):
-        return []
+def _make_snapshot(policy: Policy, table: RouteTable, signed: Predicate | None) -> Snapshot:
+    snapshot = Fixture().snapshot(policy, table)
+    if signed is None or snapshot.epoch is None:
+        return snapshot
+    epoch = replace(snapshot.epoch, predicate=signed)
+    limits = compile_halts(NO_HALTS, epoch, policy, None)
+    return replace(snapshot, epoch=epoch, partial_halts=limits)
+
+
+def _budget_values(
+    body: PolicyBody, epoch: Predicate | None
+) -> list[Callable[[PartialRequest], str]]:
+    """Return functions that read the values which budgets and the scope of the epoch check."""
+    budgets = body.budgets or BudgetsBody()
     getters: list[Callable[[PartialRequest], str]] = []
     if budgets.models is not UNSET:
-        getters.append(PartialRequest.model)
-    if budgets.tenants is not UNSET:
+        getters.append(lambda recorded: recorded.model())
+    if budgets.tenants is not UNSET or (epoch is not None and epoch.scope.tenants):
         getters.append(lambda recorded: recorded.attribute("tenant"))
     return getters
 

@@ -65,6 +65,11 @@ class Tally:
         if len(self.examples) < EXAMPLES:
             self.examples.append(decision_id)
 
+    def merge(self, other: "Tally") -> None:
+        """Add the decisions of another tally."""
+        self.count += other.count
+        self.examples = (self.examples + other.examples)[:EXAMPLES]
+
 
 class Flips:
     """The groups of one or several logs.
@@ -100,9 +105,7 @@ class Flips:
         self.other_services += other.other_services
         self.unreadable += other.unreadable
         for group, tally in other:
-            own = self.tally_of(group)
-            own.count += tally.count
-            own.examples = (own.examples + tally.examples)[:EXAMPLES]
+            self.tally_of(group).merge(tally)
 
     def count(self, *kinds: Kind) -> int:
         """Return the number of decisions of these kinds."""

@@ -1,9 +1,9 @@
 """Written requests are parsed as in a sidecar."""
 
 import pytest
-from sidecar.cli.manifests.written_request import is_forwarded, request_head
 
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.explain.replay.written_request import is_forwarded, request_head
 
 
 def test_removed_headers_are_kept_apart() -> None:
