@@ -1,0 +1,55 @@
+"""List in words what an epoch permits, or no longer requires, compared with the one before."""
+
+from typing import NamedTuple
+
+from sidecar.authority.signing.epoch_plan import EpochPlan
+from sidecar.explain.policy.differences import Change
+from sidecar.explain.policy.effect import Effect
+from sidecar.explain.policy.epoch_differences import compare_epochs
+from sidecar.fleet_view.names import list_names
+
+VALUE_MAX = 120  # characters of an old or a new value
+
+
+class Loosening(NamedTuple):
+    """One change that loosens, or that may loosen.
+
+    Attributes:
+        services: The services that it concerns; empty for the default and for shared fields.
+        part: epoch, policy or routes.
+        change: The change, as `epochgate policy diff` finds it.
+    """
+
+    services: tuple[str, ...]
+    part: str
+    change: Change
+
+    @property
+    def is_certain(self) -> bool:
+        """Whether the change only loosens. Otherwise it can permit more, deny more, or both."""
+        return self.change.effect is Effect.LOOSENS
+
+    def __str__(self) -> str:
+        """Return a text such as `policy of chat: mode added: observe`."""
+        change = self.change
+        owner = f" of {list_names(self.services)}" if self.services else ""
+        values = " -> ".join(_cut(value) for value in (change.before, change.after) if value)
+        return f"{self.part}{owner}: {change.where} {change.what}: {values}".removesuffix(": ")
+
+
+def list_loosening(before: EpochPlan, after: EpochPlan) -> list[Loosening]:
+    """Return the changes that loosen or may loosen.
+
+    Raises:
+        ProtocolError: a policy, route table or profile is invalid.
+    """
+    return [
+        Loosening(section.services, part, change)
+        for section in compare_epochs(before, after)
+        for part, change in section.changes
+        if change.effect in (Effect.LOOSENS, Effect.EITHER)
+    ]
+
+
+def _cut(text: str) -> str:
+    return text if len(text) <= VALUE_MAX else f"{text[: VALUE_MAX - 3]}..."
