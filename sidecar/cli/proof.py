@@ -1,14 +1,17 @@
 """`epochgate proof`: prove one audit record to a third party, who can check the proof offline."""
 
+import re
 from pathlib import Path
 
 import click
 import msgspec
+from msgspec import UNSET
 
 from sidecar import clock, file_kind, saved_text
 from sidecar.audit.read import journal_set, provenance, prover
-from sidecar.audit.read.provenance_check import Findings, check
-from sidecar.audit.read.prover import NotYetError, ProvedRecord, PrunedError
+from sidecar.audit.read.provenance_check import UNCHECKED_ROUTES, Findings, check
+from sidecar.audit.read.prover import NoRecordError, NotYetError, ProvedRecord, PrunedError
+from sidecar.cli.epoch.past import GOVERNANCE, read_files_of
 from sidecar.cli.options import witness_options
 from sidecar.cli.options.common_options import (
     EXISTING_FILE,
@@ -24,6 +27,7 @@ from sidecar.cli.options.journal_options import (
     progress_reporter,
     read_log_keys,
 )
+from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import (
     BAD_DATA,
@@ -39,10 +43,12 @@ from sidecar.core.log import proof_bundle, record
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.proof_bundle import ProofBundle
 from sidecar.core.log.provenance import NO_PROVENANCE
-from sidecar.core.log.record import DecisionRecord
+from sidecar.core.log.record import DecisionRecord, Record
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.rules.enforcement import LET_THROUGH
+from sidecar.explain.policy import readable_form
 from sidecar.file_kind import FileKind
 
 SAVED_MAX_BYTES = 4 * proof_bundle.MAX_BYTES  # with indentation, and in UTF-16
@@ -71,13 +77,23 @@ def proof() -> None:
 @click.option("--plain", is_flag=True,
               help="Write a C2SP .tlog-proof file for use with other programs. The file does not "
                    "contain the record itself.")  # fmt: skip
+@click.option("--with-policy", is_flag=True,
+              help="Add the policy and the route table of the decision to the proof. The command "
+                   "reads them from the peers or from --governance. The recipient then sees all "
+                   "rules and upstream addresses.")  # fmt: skip
+@peer_options
+@GOVERNANCE
 @KEYS
 @KEY_FILE
 def get(
+    *,
     folder: Path,
     which: str,
     out: Path | None,
-    plain: bool,  # noqa: FBT001
+    plain: bool,
+    with_policy: bool,
+    options: PeerOptions,
+    folders: tuple[Path, ...],
     keys: tuple[str, ...],
     key_file: Path | None,
 ) -> None:
@@ -88,6 +104,8 @@ def get(
     proved as soon as a signed checkpoint includes it, which takes at most a second. `epochgate
     proof get` and `epochgate audit prove` are the same command.
     """
+    if plain and with_policy:
+        raise click.UsageError("a file of --plain cannot hold the policy; use one of the options")
     which = which.strip()  # a header that was cut from the output of curl ends with CR
     journal, index = _find_record(folder, which)
     key = find_log_key(journal, read_log_keys(keys, key_file))
@@ -95,12 +113,21 @@ def get(
     parsed = record.parse(proved.record)
     inputs = NO_PROVENANCE
     if isinstance(parsed, DecisionRecord) and not plain:
-        inputs = provenance.gather(journal_set.find(folder), parsed)
+        inputs = provenance.gather(_logs_of_pod(folder, journal), parsed)
     if not which.isdecimal() and getattr(parsed, "decision_id", None) != which:
         raise CliError(f"no such decision: {which}; record {index} of {journal} has another ID")
+    if with_policy:
+        if not isinstance(parsed, DecisionRecord):
+            raise click.UsageError(f"--with-policy needs a decision, but record {index} is none")
+        policy, routes = read_files_of(parsed, options, folders)
+        inputs = msgspec.structs.replace(inputs, policy=policy.decode(), routes=routes.decode())
     content = (
         proved.proof.encode() if plain else proof_bundle.make(proved.record, proved.proof, inputs)
     )
+    if with_policy and len(content) > proof_bundle.MAX_BYTES:
+        problem = f"with its policy, the proof has more than {proof_bundle.MAX_BYTES} bytes"
+        hint = "hand the files over separately: epochgate policy show -o json"
+        raise CliError(f"--with-policy: {problem}; {hint}", BAD_DATA)
     if out is None:
         console.print_document(content)
         return
@@ -110,9 +137,19 @@ def get(
     )
 
 
+def _logs_of_pod(folder: Path, journal: Path) -> list[Path]:
+    """Return the logs that may have the envelopes for a record: those of the same instance."""
+    instance = re.sub(r"(-[0-9a-f]{16})-[^/]*\Z", r"\1", journal_set.claimed_name(journal))
+    logs = journal_set.find_distinct([folder])
+    return [log for log in logs if journal_set.claimed_name(log).startswith(instance)]
+
+
 def _make_proof(journal: Path, index: int, key: NoteKey) -> ProvedRecord:
     try:
         return prover.prove(journal, index, key, progress_reporter())
+    except NoRecordError as error:
+        cause = "check the ID; otherwise this is an older copy of the log, or it has lost records"
+        raise CliError(f"not provable: {journal}: {error}; {cause}", UNAVAILABLE) from None
     except NotYetError as error:
         raise CliError(f"not provable yet: {error}; try again in a second", UNAVAILABLE) from None
     except PrunedError as error:
@@ -124,7 +161,7 @@ def _make_proof(journal: Path, index: int, key: NoteKey) -> ProvedRecord:
 
 def _find_record(folder: Path, which: str) -> tuple[Path, int]:
     """Return the journal that holds a record, and the index of the record."""
-    journals = journal_set.find(folder)
+    journals = journal_set.find_distinct([folder])
     boot, _, digits = which.rpartition("-")
     if not digits.isdecimal() or len(digits) > len(str(2**53)):
         raise click.UsageError(
@@ -204,7 +241,9 @@ def verify(
         print_json({"result": result, "wrong": problem or None, "checked": checked,
                     "unchecked": unchecked, **_bundle_json(bundle)})  # fmt: skip
     else:
-        console.print_text(f"{result}: {format_record(bundle.record)}")
+        console.print_text(
+            f"{result}: {format_record(bundle.record)}", *_explain_observed(bundle.record)
+        )
         console.print_findings(problem, checked, unchecked)
     context.exit({"verified": 0, "failed": VERIFICATION_FAILED}.get(result, UNVERIFIABLE))
 
@@ -223,6 +262,7 @@ def inspect(file: Path, output: str) -> None:
         f"index   {bundle.proof.index}, {len(bundle.proof.hashes)} hashes to the root"
     )
     console.print_text(f"record  {format_record(bundle.record)}")
+    _print_files(bundle)
     console.print_text("not verified; see: epochgate proof verify")
 
 
@@ -275,7 +315,8 @@ def _check_provenance(bundle: ProofBundle, trust_document: Trust | None) -> Find
     if not isinstance(bundle.record, DecisionRecord):
         return Findings([], [])
     if trust_document is None:
-        return Findings([], [NO_TRUST])
+        has_routes = bundle.provenance.routes is not UNSET
+        return Findings([], [NO_TRUST, *[UNCHECKED_ROUTES] * has_routes])
     return check(bundle.record, bundle.provenance, trust_document)
 
 
@@ -284,7 +325,26 @@ def _bundle_json(bundle: ProofBundle) -> dict[str, object]:
         "log": {"origin": bundle.checkpoint.origin, "size": bundle.checkpoint.size},
         "index": bundle.proof.index,
         "record": msgspec.to_builtins(bundle.record),
+        "observed": isinstance(bundle.record, DecisionRecord) and bundle.record.is_observed,
     }
+
+
+def _explain_observed(entry: Record) -> list[str]:
+    if not isinstance(entry, DecisionRecord) or not entry.is_observed:
+        return []
+    why = f"the policy denies this request ({entry.reason}), but observe mode was on"
+    return [f"  {'note':<11}  {LET_THROUGH}: {why}"]
+
+
+def _print_files(bundle: ProofBundle) -> None:
+    for text in (bundle.provenance.policy, bundle.provenance.routes):
+        if text is UNSET:
+            continue
+        try:
+            lines = readable_form.to_text(text.encode()).splitlines()
+        except ProtocolError as error:
+            lines = [f"# cannot be read: {error.detail}"]
+        console.print_text("", f"# sha256:{canonical.digest(text.encode())}", *lines, "")
 
 
 def _read_bundle(file: Path) -> ProofBundle:

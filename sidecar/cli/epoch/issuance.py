@@ -20,11 +20,10 @@ from sidecar.authority.signing import (
     object_signer,
     peer_objects,
 )
-from sidecar.authority.signing.epoch_diff import Change
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import advise
 from sidecar.cli.epoch import next_steps
-from sidecar.cli.epoch.newest import NewestEpoch, read_newest_state
+from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.epoch.preparation import Planner, Prepared, Request, prepare
 from sidecar.cli.fleet_status import convergence, other_deployment
 from sidecar.cli.fleet_status.preview import print_preview
@@ -44,6 +43,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
+
+LOOSENED_MAX = 20  # lines below the warning
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +170,7 @@ def issue_epoch(
         before, preview = prepared.before, prepared.preview
         follows = None if before.epoch is None else before.epoch.seq
         subject = f"epoch {(follows or 0) + 1}"
-        _print_changes(options, before, prepared.changes, hint)
+        _print_changes(options, prepared, hint)
         for warning in prepared.warnings:
             console.print_text(f"warning: {warning}", err=True)
         print_preview(preview, subject, options.output)
@@ -217,9 +218,8 @@ async def _sign_and_publish(
         return _Issued(epoch, raw, need, await peer_objects.publish(peers, lines))
 
 
-def _print_changes(
-    options: IssueOptions, before: NewestEpoch, changes: Sequence[Change], hint: str
-) -> None:
+def _print_changes(options: IssueOptions, prepared: Prepared, hint: str) -> None:
+    before, changes, loosened = prepared.before, prepared.changes, prepared.loosened
     if before.epoch is None:
         return
     number = before.epoch.seq
@@ -228,6 +228,10 @@ def _print_changes(
         console.print_text(
             f"warning: less restrictive than epoch {number}: {looser}{hint}", err=True
         )
+    for one in loosened[:LOOSENED_MAX]:
+        console.print_text(f"  {one}", err=True)
+    if rest := loosened[LOOSENED_MAX:]:
+        console.print_text(f"  ... and {len(rest)} more; -o json lists all", err=True)
     if options.output == "json":
         return
     if not changes:

@@ -29,7 +29,9 @@ from sidecar.core import canonical
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.rules import enforcement
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY
+from sidecar.explain.policy.loosening import Loosening, list_loosening
 from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
@@ -44,10 +46,15 @@ class Prepared:
     preview: Preview
     warnings: Sequence[str]
     replaces_other: bool  # whether the peers hold the epoch of another deployment
+    loosened: Sequence[Loosening] = ()  # inside policies and route tables
 
     def as_json(self) -> dict[str, object]:
         """Return the fields for `-o json`."""
-        return {"changes": _changes_json(self.changes), "fleet": self.preview.as_json()}
+        return {
+            "changes": _changes_json(self.changes),
+            "loosened": [str(one) for one in self.loosened],
+            "fleet": self.preview.as_json(),
+        }
 
 
 Planner = Callable[[NewestEpoch], Awaitable[EpochPlan]]
@@ -98,7 +105,8 @@ async def prepare(
     _check_new_rules(before, plan, request)
     plan = _complete_removals(before, plan)
     epoch_checks.check_beat_interval(plan, beats)
-    changes = [] if before.plan is None else epoch_diff.compare_plans(before.plan, plan)
+    changes, loosened = _compare(before.plan, plan)
+    warnings += _warn_of_observing(plan)
     dates.check_end(reading, plan.life_ms)
     key_ids: list[str] = []
     if signers is not None:
@@ -112,7 +120,34 @@ async def prepare(
     if state.orders.active:
         warnings.append("a new epoch does not end the halts in force; see: epochgate halts")
     preview = await read_preview(peers, trust, before.plan, plan, reading.fleet)
-    return Prepared(before, plan, changes, preview, warnings, other is not None)
+    return Prepared(before, plan, changes, preview, warnings, other is not None, loosened)
+
+
+def _compare(before: EpochPlan | None, plan: EpochPlan) -> tuple[list[Change], list[Loosening]]:
+    """Return the changed fields, and what certainly loosens inside policies and route tables."""
+    if before is None:
+        return [], []
+    loosened = [
+        one for one in list_loosening(before, plan) if one.is_certain and one.part != "epoch"
+    ]
+    names = {f"{name}: {one.part}" for one in loosened for name in one.services}
+    names |= {one.part for one in loosened if not one.services}
+    changes = epoch_diff.compare_plans(before, plan)
+    return [replace(one, looser=one.looser or one.name in names) for one in changes], loosened
+
+
+def _warn_of_observing(plan: EpochPlan) -> list[str]:
+    blobs = {**plan.entries.blobs, canonical.digest(plan.policy): plan.policy}
+    digests = enforcement.policy_digests(
+        canonical.digest(plan.policy), plan.entries.by_service, plan.services
+    )
+    word = enforcement.combine(enforcement.of_policy(blobs.get(sha256)) for sha256 in digests)
+    cause = "a policy has `mode: observe`"
+    if plan.enforcement == "observe":
+        word, cause = enforcement.OBSERVED, "the epoch has `--enforcement observe`"
+    if word not in (enforcement.OBSERVED, enforcement.PARTLY_OBSERVED):
+        return []
+    return [f"{word}: {cause}, so sidecars forward requests that this policy denies"]
 
 
 async def _check_lost_epoch(

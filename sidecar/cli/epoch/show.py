@@ -1,40 +1,43 @@
 """`epochgate epoch show`, `verify` and `history`."""
 
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import NamedTuple
 
 import click
 import msgspec
 from msgspec import UNSET
 
 from sidecar import clock, saved_text
-from sidecar.authority.signing import object_signer, peer_objects, service_entries
-from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing import object_signer, service_entries
 from sidecar.cli.epoch.entries import for_option
-from sidecar.cli.epoch.newest import read_newest_state
-from sidecar.cli.fleet_status import other_deployment
+from sidecar.cli.epoch.past import GOVERNANCE, Past, count_signers, read_past
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.digest_options import (
     runtime_rows,
 )
-from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
+from sidecar.cli.options.peer_options import PeerOptions, load_trust, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Epoch, parse_unverified
 from sidecar.core.objects.services import NO_ENTRY, Entry
+from sidecar.core.objects.signers import SignedBy
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.core.rules import enforcement
+from sidecar.core.rules.enforcement import Enforcement, FindBlob
 from sidecar.file_kind import FileKind, mismatch
-from sidecar.sync.redis_client import Peer
 
 SHOW_EXAMPLE = """\b
 Example:
   epochgate epoch show --config authority.yaml
   epochgate epoch show --config authority.yaml --for embed
+  epochgate epoch show --config authority.yaml 1
   epochgate epoch show --trust trust.json epoch.json
 """
 VERIFY_EXAMPLE = """\b
@@ -49,27 +52,40 @@ Example:
 
 @click.command(epilog=SHOW_EXAMPLE)
 @peer_options
-@click.argument("file", required=False, type=FILE)
+@click.argument("file", required=False, type=FILE, metavar="[NUMBER|FILE]")
+@GOVERNANCE
 @for_option("Show the epoch as it applies to this service.")
 @output_option
-def show(*, options: PeerOptions, file: Path | None, for_service: str | None, output: str) -> None:
-    """Show the newest epoch on the peers, or the epoch in FILE.
+def show(
+    *,
+    options: PeerOptions,
+    file: Path | None,
+    folders: tuple[Path, ...],
+    for_service: str | None,
+    output: str,
+) -> None:
+    """Show the newest epoch, the epoch with a NUMBER, or the epoch in FILE.
 
-    For the newest epoch, the command also lists the services that have an entry of their own.
+    The command reads the peers, which have the last 1,024 epochs, or the folder in --governance,
+    which has all. It also lists the services that have an entry of their own, except for FILE.
+
+    The row `enforcement` says what is in force: enforced, observed or partly observed. It takes
+    into account both the epoch and the `mode` of its policies.
     """
-    entries: Mapping[str, Entry] = {}
-    if file is None:
-        chain, entries = _read_peers(options.resolve(), 1, for_service)
-        shown = chain[0]
-    elif for_service is not None:
-        raise click.UsageError("--for reads the entries from the peers, so leave out FILE")
-    elif options.trust_file is not None:
-        shown = _read_epoch(file, load_trust(options.trust_file))
-    elif options.config is not None:
-        shown = _read_epoch(file, options.resolve().trust)
-    else:
+    if file is None or (re.fullmatch("[0-9]{1,16}", str(file)) and not file.exists()):
+        past = read_past(options, folders, 1, None if file is None else int(str(file)))
+        is_newest = file is None and not folders
+        entries = _read_entries(past.epochs[0], past, for_service, is_newest=is_newest)
+    elif for_service is not None or folders:
+        raise click.UsageError("--for and --governance look the epoch up, so leave out FILE")
+    elif options.trust_file is None and options.config is None:
         raise CliError("no trust document specified; use --trust trust.json", console.USAGE)
-    _print_epoch(shown, entries, output)
+    else:
+        trust = load_trust(options.trust_file) if options.trust_file else options.resolve().trust
+        opened, entries = _read_epoch(file, trust), {}
+        signed_by = count_signers(opened, trust)
+        past = Past([opened], {opened.sha256: signed_by} if signed_by else {}, lambda _: None)
+    _print_epoch(_view(past.epochs[0], past, for_service), entries, past.find, output)
 
 
 @click.command(epilog=VERIFY_EXAMPLE)
@@ -91,60 +107,62 @@ def verify(*, trust_file: Path, file: Path, output: str) -> None:
 
 @click.command(epilog=HISTORY_EXAMPLE)
 @peer_options
-@click.option("--limit", default=20, show_default=True, type=click.IntRange(1, 1024),
-              help="Maximum number of epochs to list.")  # fmt: skip
+@click.option("--limit", default=20, show_default=True, type=click.IntRange(1),
+              help="Maximum number of epochs to list. The peers have the last 1,024.")  # fmt: skip
+@GOVERNANCE
 @for_option("List the policies and route tables of this service.")
 @output_option
-def history(*, options: PeerOptions, limit: int, for_service: str | None, output: str) -> None:
-    """Verify the epochs on the peers and list them, newest first."""
-    chain, _ = _read_peers(options.resolve(), limit, for_service, list_entries=False)
+def history(
+    *,
+    options: PeerOptions,
+    limit: int,
+    folders: tuple[Path, ...],
+    for_service: str | None,
+    output: str,
+) -> None:
+    """Verify the epochs on the peers or in a governance folder and list them, newest first."""
+    past = read_past(options, folders, limit)
+    views = [_view(one, past, for_service) for one in past.epochs]
     if output == "json":
-        console.print_json([_epoch_json(entry) for entry in chain])
+        console.print_json([_epoch_json(view) for view in views])
         return
-    headers = ["epoch", "sha256", "issued", "not after", "policy", "routes", "reason"]
-    console.table(headers, [_row(entry) for entry in chain])
+    headers = [
+        "epoch", "sha256", "issued", "not after", "policy", "routes", "enforcement", "signed by",
+        "reason",
+    ]  # fmt: skip
+    console.table(headers, [_row(view) for view in views])
 
 
-def _read_peers(
-    target: PeerTarget, limit: int, service: str | None, *, list_entries: bool = True
-) -> tuple[list[Epoch], dict[str, Entry]]:
-    """Return the newest epochs as they apply to a service, and the entries of the newest one."""
+class _View(NamedTuple):
+    """An epoch as it applies to one service or to all."""
 
-    async def job(peers: Sequence[Peer]) -> tuple[list[Epoch], dict[str, Entry]]:
-        peers, trust, chain = await _read_chain(peers, target.trust, limit)
-        if service is None:
-            return chain, await service_entries.read_index(
-                peers, trust, chain[0]
-            ) if list_entries else {}
-        found = [await service_entries.read_index(peers, trust, one, [service]) for one in chain]
-        return [
-            replace(one, predicate=services.apply_entry(one.predicate, own.get(service, NO_ENTRY)))
-            for one, own in zip(chain, found, strict=True)
-        ], found[0]
-
-    try:
-        return target.run(job)
-    except CeremonyError as error:
-        raise CliError(f"epoch: {error}", console.BAD_DATA) from None
+    epoch: Epoch
+    in_force: Enforcement
+    signed_by: SignedBy | None
 
 
-async def _read_chain(
-    peers: Sequence[Peer], pinned: Trust, limit: int
-) -> tuple[Sequence[Peer], Trust, list[Epoch]]:
-    peers, trust, state = await read_newest_state(peers, pinned)
-    if state.newest is None and (
-        other := await other_deployment.find_other_deployment(peers, trust)
-    ):
-        raise CeremonyError(f"{other.text}; {other_deployment.NEXT_STEP}")
-    for note in state.notes:
-        console.print_text(f"note: {note}", err=True)
-    if state.newest is None:
-        domains = await other_deployment.describe_other_domains(peers, trust.domain)
-        raise CeremonyError(
-            f"the peers have none ({domains or f'domain {trust.domain}'}); issue the first: "
-            "epochgate epoch issue --help"
-        )
-    return peers, trust, await peer_objects.read_history(peers, trust, state.newest, limit)
+def _view(issued: Epoch, past: Past, service: str | None) -> _View:
+    word = enforcement.of_epoch(issued.predicate, past.find, service)
+    if service is not None:
+        entry = _read_entries(issued, past, service).get(service, NO_ENTRY)
+        issued = replace(issued, predicate=services.apply_entry(issued.predicate, entry))
+    return _View(issued, word, past.signed_by.get(issued.sha256))
+
+
+def _read_entries(
+    issued: Epoch, past: Past, service: str | None, *, is_newest: bool = False
+) -> Mapping[str, Entry]:
+    entries = enforcement.find_entries(issued.predicate, past.find, service)
+    if entries is not None:
+        return entries
+    if is_newest:
+        raise CliError(f"epoch: {service_entries.lost_index(issued.seq)}", console.BAD_DATA)
+    problem = f"the list of the services with an entry in epoch {issued.seq} is missing"
+    if service is not None:
+        hint = "use --governance with the state folder of an authority that has it"
+        raise CliError(f"--for {service}: {problem}; {hint}", console.BAD_DATA)
+    console.print_text(f"warning: {problem}", err=True)
+    return {}
 
 
 def _read_epoch(file: Path, trust: Trust) -> Epoch:
@@ -163,34 +181,51 @@ def _read_epoch(file: Path, trust: Trust) -> Epoch:
         raise CliError(f"epoch: {file}: {problem}", console.VERIFICATION_FAILED) from None
 
 
-def _epoch_json(issued: Epoch) -> dict[str, object]:
-    return {"sha256": issued.sha256, **msgspec.to_builtins(issued.predicate)}
+def _epoch_json(view: _View) -> dict[str, object]:
+    return {
+        "sha256": view.epoch.sha256,
+        **msgspec.to_builtins(view.epoch.predicate),
+        "in_force": view.in_force,
+        "signed_by": msgspec.to_builtins(view.signed_by),
+    }
 
 
-def _row(issued: Epoch) -> list[object]:
-    predicate = issued.predicate
+def _row(view: _View) -> list[object]:
+    issued, predicate = view.epoch, view.epoch.predicate
     return [
         issued.seq, issued.sha256[:16],
         format_time(predicate.issued_at), format_time(predicate.not_after),
-        predicate.policy.sha256[:12], predicate.routes.sha256[:12], predicate.reason,
+        predicate.policy.sha256[:12], predicate.routes.sha256[:12], view.in_force,
+        view.signed_by and ", ".join(map(str, view.signed_by.keys)), predicate.reason,
     ]  # fmt: skip
+
+
+def _describe_enforcement(view: _View) -> str:
+    if view.in_force == enforcement.ENFORCED:
+        return view.in_force
+    if view.in_force == enforcement.UNKNOWN:
+        return "unknown (the epoch says enforce, but the mode of its policy could not be read)"
+    if view.epoch.predicate.enforcement == "observe":
+        return f"{view.in_force} (the epoch was issued with --enforcement observe)"
+    return f"{view.in_force} (a policy has mode: observe)"
 
 
 def _ms(value: int) -> str | None:
     return f"{value} ms" if value else None
 
 
-def _print_epoch(issued: Epoch, entries: Mapping[str, Entry], output: str) -> None:
+def _print_epoch(view: _View, entries: Mapping[str, Entry], find: FindBlob, output: str) -> None:
     if output == "json":
         listed = {"entries": msgspec.to_builtins(entries, order="sorted")} if entries else {}
-        console.print_json(_epoch_json(issued) | listed)
+        console.print_json(_epoch_json(view) | listed)
         return
-    predicate = issued.predicate
+    issued, predicate = view.epoch, view.epoch.predicate
     rows: list[tuple[str, object]] = [
         ("epoch", issued.seq),
         ("sha256", issued.sha256),
         ("previous", predicate.prev_sha256),
         ("trust", f"version {predicate.trust.version} {predicate.trust.sha256[:16]}"),
+        ("signed by", view.signed_by),
         ("issued", format_time(predicate.issued_at)),
         ("valid", f"{format_time(predicate.not_before)} to {format_time(predicate.not_after)}"),
         ("activation", predicate.activation.mode),
@@ -198,7 +233,7 @@ def _print_epoch(issued: Epoch, entries: Mapping[str, Entry], output: str) -> No
         ("regions", ", ".join(predicate.scope.regions) or "all"),
         ("tenants", ", ".join(predicate.scope.tenants) or "all"),
         ("profile", f"{predicate.profile.name} {predicate.profile.sha256}"),
-        ("enforcement", predicate.enforcement),
+        ("enforcement", _describe_enforcement(view)),
         ("instances", len(predicate.scope.instances) or "open"),
         ("max unacked", _ms(predicate.telemetry.max_unacked_ms)),
         ("max diverged", predicate.telemetry.max_diverged),
@@ -215,8 +250,11 @@ def _print_epoch(issued: Epoch, entries: Mapping[str, Entry], output: str) -> No
     console.table(["field", "value"], rows)
     if entries:
         console.print_text()
-        headers = ["entry of", "policy", "routes", "profile", "required digests"]
-        console.table(headers, [_entry_row(*item) for item in sorted(entries.items())])
+        headers = ["entry of", "policy", "routes", "profile", "required digests", "enforcement"]
+        console.table(headers, [
+            [*_entry_row(name, entry), enforcement.of_entry(predicate, entry, find)]
+            for name, entry in sorted(entries.items())
+        ])  # fmt: skip
 
 
 def _entry_row(service: str, entry: Entry) -> list[object]:

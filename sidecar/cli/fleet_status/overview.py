@@ -1,8 +1,8 @@
 """`epochgate status --fleet`: the sidecars and authorities of a fleet, and what is wrong."""
 
 import asyncio
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar import clock
@@ -10,6 +10,7 @@ from sidecar.authority.fleet import SILENT
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.cli.fleet_status.enforcement import read_enforcement
 from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
@@ -18,6 +19,7 @@ from sidecar.core.decision.report_counters import Traffic
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch, Beats, BeatsRead
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.core.rules.enforcement import Enforcement
 from sidecar.fleet_view import problems
 from sidecar.fleet_view.authorities import add_reported_silence, beats_read
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, Instance
@@ -26,8 +28,8 @@ from sidecar.telemetry.diagnosis.diagnosis import describe_authority
 
 DIGEST_DIGITS = 8
 HEADERS = (
-    "instance", "service", "state", "epoch", "trust", "lease", "age", "policy", "build", "denied",
-    "reasons",
+    "instance", "service", "state", "epoch", "trust", "lease", "age", "policy", "enforcement",
+    "build", "denied", "reasons",
 )  # fmt: skip
 
 
@@ -38,6 +40,7 @@ class Overview:
     instances: Sequence[Instance]
     watch: AuthorityWatch
     failed: dict[str, str]
+    enforcement: Mapping[str, Enforcement] = field(default_factory=dict)  # by name of the sidecar
 
 
 def print_fleet(
@@ -62,12 +65,16 @@ def print_fleet(
     found = problems.list_problems(seen.instances, seen.watch)
     if output == "json":
         (console.print_json_line if one_line else console.print_json)({
-            "instances": [one.row() for one in seen.instances], "failed": seen.failed,
+            "instances": [
+                {**one.row(), "enforcement": seen.enforcement.get(one.name)}
+                for one in seen.instances
+            ],
+            "failed": seen.failed,
             "authorities": {one.name: describe_authority(one) for one in seen.watch.authorities},
             "problems": found,
         })  # fmt: skip
         return
-    console.table(HEADERS, map(_cells, seen.instances))
+    console.table(HEADERS, (_cells(one, seen.enforcement.get(one.name)) for one in seen.instances))
     # On standard error, so that scripts still get one line for each sidecar.
     used = [one for one in seen.watch.authorities if one.beat is not None]
     if used:
@@ -101,7 +108,9 @@ async def read_overview(
         await live.read()
         if is_last or (live.is_settled and _is_settled(watch, live.instances)):
             add_reported_silence(watch, live.instances)
-            return Overview(live.instances, watch, failed | live.failures)
+            working = [peer for peer in peers if peer.id not in live.failures]
+            words = await read_enforcement(working, trust, live.instances)
+            return Overview(live.instances, watch, failed | live.failures, words)
         await asyncio.sleep(POLL_S)
 
 
@@ -136,12 +145,12 @@ def format_share(traffic: Traffic | None) -> str | None:
     return f"{100 * traffic.denied_share:.1f}".removesuffix(".0") + f"% of {traffic.requests}"
 
 
-def _cells(instance: Instance) -> list[object]:
+def _cells(instance: Instance, enforcement: Enforcement | None) -> list[object]:
     row, is_silent = instance.row(), instance.state == SILENT
     return [
         instance.name, row["service"], instance.state + (" (mirror)" if row["mirror"] else ""),
         row["epoch"], row["trust"], None if is_silent else f"{row['lease_ms_left']} ms",
         f"{instance.age_ms} ms", (instance.body.policy_sha256 or "")[:DIGEST_DIGITS] or None,
-        row["build"], None if is_silent else format_share(instance.figures.recent),
+        enforcement, row["build"], None if is_silent else format_share(instance.figures.recent),
         " ".join(instance.reasons) or None,
     ]  # fmt: skip

@@ -1,6 +1,6 @@
 """`epochgate policy`: check, test and build policies and route tables before an epoch names them.
 
-These commands use no signing key, and only `publish` connects to peers. `epoch issue` signs the
+These commands use no signing key, and only `publish` writes to peers. `epoch issue` signs the
 digest of the bytes that `build` writes.
 """
 
@@ -46,6 +46,7 @@ _LAZY_COMMANDS = {
     "publish": "sidecar.cli.policy.publish",
     "replay": "sidecar.cli.policy.replay.commands",
     "schema": "sidecar.cli.policy.fmt",
+    "show": "sidecar.cli.policy.show",
 }
 
 

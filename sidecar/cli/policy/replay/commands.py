@@ -7,15 +7,16 @@ from typing import Any
 
 import click
 
-from sidecar.cli.audit.query import TIME
 from sidecar.cli.epoch.entries import for_option
 from sidecar.cli.epoch.in_force import read_in_force
+from sidecar.cli.epoch.past import GOVERNANCE, read_past
 from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.options import journal_options
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
+from sidecar.cli.options.period_options import TIME
 from sidecar.cli.output import console
-from sidecar.cli.policy.replay import denial_report, flip_report, record_source
+from sidecar.cli.policy.replay import denial_report, flip_report, record_source, signed_report
 from sidecar.cli.policy.replay.access_log import source as access_log
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
 from sidecar.cli.policy.replay.access_log.source import LogSummary
@@ -27,6 +28,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.explain.replay.candidate import Assumptions, Candidate
 from sidecar.explain.replay.flips import FLIPS, Flips, Kind
+from sidecar.explain.replay.signed_replay import SignedReplay, SignedRules
 
 LOG_ASSUMPTIONS = (
     "a fresh lease and epoch, no halt, each logged header sent once, and no request over a limit "
@@ -41,6 +43,8 @@ Example:
   epochgate policy replay --access-log access.log --candidate policy.yaml \\
       --routes routes.yaml
   epochgate policy replay --audit AUDIT_FOLDER --since 1h
+  epochgate policy replay --audit AUDIT_FOLDER --as-signed \\
+      --config authority.yaml
   epochgate policy replay --audit AUDIT_FOLDER --candidate policy.yaml \\
       --routes routes.yaml
   epochgate audit query AUDIT_FOLDER --since 1h -o json > log.jsonl
@@ -60,6 +64,11 @@ _OPTIONS = (
     click.option("--candidate", type=EXISTING_FILE,
                  help="New policy to try on the requests. Without this option, the command reports "
                       "the decisions in the audit log as they are."),
+    click.option("--as-signed", is_flag=True,
+                 help="Decide each recorded request again under the policy and the routes that "
+                      "were in force for it. The command reads them from the peers or from "
+                      "--governance."),
+    GOVERNANCE,
     click.option("--routes", "table", type=EXISTING_FILE,
                  help="Route table to use with the new policy. Without this option, the command "
                       "assumes that every path has a route."),
@@ -100,6 +109,8 @@ class _Given:
     place: Path | None
     access_logs: tuple[Path, ...]
     candidate: Path | None
+    as_signed: bool
+    folders: tuple[Path, ...]
     table: Path | None
     earlier: tuple[Path, ...]
     for_service: str | None
@@ -132,17 +143,21 @@ def replay(context: click.Context, /, **values: Any) -> None:  # noqa: ANN401, c
     With --access-log and --candidate, the command lists the logged requests that the policy would
     deny. It needs no fleet. With --audit alone, it lists the requests that a mirror or a policy in
     observe mode would have denied, and those that were denied. With --audit and --candidate, it
-    shows which recorded decisions would change under the new policy.
+    shows which recorded decisions would change under the new policy. With --audit and --as-signed,
+    it shows what was let through only because of observe mode, and each decision that differs from
+    the signed policy.
 
     An audit log is verified while it is read. It does not contain health probes. If a log lacks a
     value that the policy needs, the command does not guess: it counts the request separately and
     names the value.
 
     Exit status 80: the audit log is not valid, and there is no result. 83: there is a change of the
-    kind given with --fail-on-flip.
+    kind given with --fail-on-flip, or a decision differs from the signed policy.
     """
     given = _Given(**values)
     _check_usage(given)
+    if given.as_signed:
+        context.exit(console.DIFFERENT if _replay_as_signed(given) else 0)
     candidate = _load_candidate(given)
     if given.access_logs:
         assert candidate is not None, "checked above"
@@ -158,6 +173,14 @@ def replay(context: click.Context, /, **values: Any) -> None:  # noqa: ANN401, c
 def _check_usage(given: _Given) -> None:
     if (given.place is None) == (not given.access_logs):
         raise click.UsageError("give either --audit FOLDER or --access-log FILE")
+    others = (given.access_logs, given.candidate, given.table, given.earlier, given.fail_on)
+    if given.as_signed and any(others):
+        raise click.UsageError(
+            "--as-signed replays an audit log under its own policies; leave out --access-log, "
+            "--candidate, --routes, --recorded-under and --fail-on-flip"
+        )
+    if given.folders and not given.as_signed:
+        raise click.UsageError("--governance needs --as-signed")
     needs_policy = not given.for_service if given.access_logs else given.table or given.earlier
     if given.candidate is None and needs_policy:
         raise click.UsageError("give the policy to try with --candidate FILE")
@@ -258,13 +281,38 @@ def _replay_recorded(given: _Given, candidate: Candidate) -> set[Kind]:
     return {kind for kind in Kind if flips.count(kind)}
 
 
-def _read_audit_logs(given: _Given, candidate: Candidate | None) -> tuple[list[Source], Flips]:
+def _replay_as_signed(given: _Given) -> int:
+    """Print how the recorded decisions compare with the signed policies; return how many differ."""
+    past = read_past(given.options, given.folders)
+    epochs = {one.sha256: one.predicate for one in past.epochs}
+    workload = Workload(given.service, given.region, given.instance)
+    rules = SignedRules(epochs.get, past.find, workload)
+    sources, flips = _read_audit_logs(given, None, rules)
+    found = SignedReplay(rules)
+    for source in sources:
+        assert source.replay.signed is not None
+        found.merge(source.replay.signed)
+    if given.output == "json":
+        logs = flip_report.logs_as_json(sources, flips)
+        console.print_json({**logs, **signed_report.as_json(found)})
+    else:
+        flip_report.show_logs(sources, flips)
+        signed_report.show(found)
+    return found.count("differ")
+
+
+def _read_audit_logs(
+    given: _Given, candidate: Candidate | None, rules: SignedRules | None = None
+) -> tuple[list[Source], Flips]:
     """Replay all logs in a folder or file; raise an error if one fails its verification."""
     assert given.place is not None, "checked with the options"
     sources = list(
         record_source.read(
             given.place, journal_options.read_log_keys(given.keys, given.key_file),
-            lambda: Replay(candidate, given.since, given.until, given.for_service or ""),
+            lambda: Replay(
+                candidate, given.since, given.until, given.for_service or "",
+                None if rules is None else SignedReplay(rules),
+            ),
             verify=not given.unverified,
         )
     )  # fmt: skip

@@ -8,6 +8,7 @@ from sidecar.core.log.record import DecisionRecord, Record
 from sidecar.core.objects import report
 from sidecar.explain.replay.candidate import Candidate
 from sidecar.explain.replay.flips import Flips
+from sidecar.explain.replay.signed_replay import SignedReplay
 
 
 class Replay:
@@ -18,6 +19,7 @@ class Replay:
         since: Skip earlier decisions; milliseconds since 1970. None: no limit.
         until: Skip decisions at or after this time, in the same form.
         service: Skip the decisions of other services; empty: skip none.
+        signed: Gets the decisions instead, to replay them under their own policies.
 
     Attributes:
         flips: The numbers of records, and the changes under the candidate.
@@ -25,8 +27,14 @@ class Replay:
     """
 
     def __init__(
-        self, candidate: Candidate | None, since: int | None, until: int | None, service: str = ""
+        self,
+        candidate: Candidate | None,
+        since: int | None,
+        until: int | None,
+        service: str = "",
+        signed: SignedReplay | None = None,
     ) -> None:
+        self.signed = signed
         self.flips = Flips()
         self.denials = Denials()
         self._service = service
@@ -47,7 +55,9 @@ class Replay:
             flips.outside += 1
             return
         flips.decisions += 1
-        if self._candidate is None:
+        if self.signed is not None:
+            self.signed.add(record)
+        elif self._candidate is None:
             self.denials.add_record(record)
         else:
             flips.tally_of(self._candidate.group_of(record)).add(record.decision_id)

@@ -13,14 +13,14 @@ from pathlib import Path
 
 from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints, segments
-from sidecar.audit.read import journal_set, tlog_client, verifier
+from sidecar.audit.read import journal_set, verifier
 from sidecar.cli.options import journal_options
 from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.cli.policy.replay.log_replay import Replay
 from sidecar.cli.policy.replay.progress import Progress
-from sidecar.core.log import record, tiles
+from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
-from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.reason import ProtocolError
 from sidecar.file_kind import FileKind
 
 TELL_RECORDS = 10_000
@@ -64,18 +64,16 @@ def read(
     if place.is_file():
         yield _file(place, begin())
         return
-    for folder in journal_set.find(place):
-        if (folder / "tile").is_dir():
-            yield _export(folder, keys, begin(), verify=verify)
-        elif verify:
-            yield _journal(folder, keys, begin)
+    for folder in journal_set.find_distinct([place]):
+        if verify:
+            yield _verify(folder, keys, begin)
         else:
             replay = begin()
             _take(segments.lines(folder), replay, Progress(folder.name, _size(folder)))
-            yield Source(folder, "journal", READ, ["--insecure-no-verify was given"], replay)
+            yield Source(folder, _kind(folder), READ, ["--insecure-no-verify was given"], replay)
 
 
-def _journal(folder: Path, keys: Sequence[NoteKey], begin: Callable[[], Replay]) -> Source:
+def _verify(folder: Path, keys: Sequence[NoteKey], begin: Callable[[], Replay]) -> Source:
     replay = begin()
 
     def start() -> verifier.RecordCallback:
@@ -89,29 +87,9 @@ def _journal(folder: Path, keys: Sequence[NoteKey], begin: Callable[[], Replay])
     progress.end()
     if report.fault is not None:
         why = [f"{report.fault.where}: {report.fault.why}"]
-        return Source(folder, "journal", FAILED, why, replay)
+        return Source(folder, _kind(folder), FAILED, why, replay)
     result = VERIFIED if report.verified else READ
-    return Source(folder, "journal", result, [*aside, *report.unchecked], replay)
-
-
-def _export(folder: Path, keys: Sequence[NoteKey], replay: Replay, *, verify: bool) -> Source:
-    key, aside = _key(folder, keys)
-    try:
-        if not verify or key is None:
-            _take(_entries(folder), replay, Progress(folder.name, 0))
-            return Source(folder, "export", READ, aside or ["nothing was checked"], replay)
-        over = tlog_client.verify_checkpoint(
-            _fetch(folder, checkpoints.CHECKPOINT), {key.name: key}
-        )
-        progress = Progress(folder.name, over.size)
-        for entry in tlog_client.read_records(lambda path: _fetch(folder, path), over, {}):
-            replay.add(entry)
-            if replay.flips.records % TELL_RECORDS == 0:
-                progress.show(replay.flips.records, replay.flips.records)
-        progress.end()
-    except ProtocolError as error:
-        return Source(folder, "export", FAILED, [str(error)], replay)
-    return Source(folder, "export", VERIFIED, aside, replay)
+    return Source(folder, _kind(folder), result, [*aside, *report.unchecked], replay)
 
 
 def _file(path: Path, replay: Replay) -> Source:
@@ -156,31 +134,11 @@ def _parse(line: bytes) -> record.Record:
 
 
 def _size(folder: Path) -> int:
-    return sum(path.stat().st_size for path in folder.glob("*.jsonl"))
+    return sum(path.stat().st_size for path in segments.data_files(folder))
 
 
-def _entries(folder: Path) -> Iterator[bytes]:
-    """Yield the records of an export without verifying them."""
-    number = 0
-    while True:
-        whole = folder / tiles.path(tiles.ENTRIES, number)
-        if not whole.is_file():
-            break
-        yield from tiles.unbundle(whole.read_bytes())
-        number += 1
-    partial = whole.with_name(whole.name + ".p")
-    if partial.is_dir():
-        widest = max(partial.iterdir(), key=lambda path: int(path.name), default=None)
-        if widest is not None:
-            yield from tiles.unbundle(widest.read_bytes())
-
-
-def _fetch(folder: Path, path: str) -> bytes:
-    try:
-        with (folder / path).open("rb") as file:
-            return file.read(tlog_client.BUNDLE_MAX_BYTES)
-    except FileNotFoundError:
-        raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, f"{path} is missing") from None
+def _kind(folder: Path) -> str:
+    return "export" if segments.is_export(folder) else "journal"
 
 
 def _key(folder: Path, keys: Sequence[NoteKey]) -> tuple[NoteKey | None, list[str]]:
