@@ -13,6 +13,7 @@ from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import journal_set, lookup, prover, tail
 from sidecar.audit.read.prover import NotYetError, PrunedError
 from sidecar.cli.audit.compare import compare
+from sidecar.cli.audit.digest import digest
 from sidecar.cli.audit.lineage import lineage
 from sidecar.cli.audit.prune import prune
 from sidecar.cli.audit.query import query, stats
@@ -60,6 +61,7 @@ audit.add_command(verify)
 audit.add_command(compare)
 audit.add_command(query)
 audit.add_command(stats)
+audit.add_command(digest)
 audit.add_command(lineage)
 audit.add_command(prune)
 audit.add_command(list_logs)
