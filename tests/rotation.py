@@ -66,3 +66,26 @@ def other_keys(role: Role, count: int = 3) -> list[FileSigner]:
 def floors(epoch: trust.Mark | None = None, **changes: Any) -> trust.Floors:
     """Return floors that start with this epoch."""
     return msgspec.structs.replace(trust.Floors(epoch=epoch, beat={}, halt=0), **changes)
+
+
+def with_holders(holders: Mapping[tuple[Role, int], str]) -> dict[str, trust.Key]:
+    """Return the keys of `builders.trust_body`, with names for some pairs of role and number."""
+    names = {builders.signer(*key).key_id: name for key, name in holders.items()}
+    return {
+        key_id: msgspec.structs.replace(key, holder=names.get(key_id, msgspec.UNSET))
+        for key_id, key in builders.trust_body().keys.items()
+    }
+
+
+NAMES = ("Ada", "李 明", "نیک\u200cبخت", "👩\u200d💻" * 21 + "x", "O'Neil <b>")
+NO_NAMES = (
+    "",
+    "x" * 65,
+    "a\n",
+    "\x1b[2J",
+    "a\x9b",
+    "\u202egnp",
+    "\u2066a",
+    "a\U000e0041",
+    "\u061c",
+)

@@ -106,7 +106,7 @@ def test_a_new_epoch_appears_with_its_rules_its_difference_and_its_bytes(page, f
     difference = box(page, f"From epoch {before} to {number}")
     expect(difference.locator("tbody tr")).to_have_text([re.compile("rule models.*loosens")])
     entry = page.locator(".story li", has_text="list the models")
-    expect(entry).to_contain_text(re.compile(f"2 epoch keys.*{VERIFIED}.*log record"))
+    expect(entry).to_contain_text(re.compile(f"2 of 3 epoch keys.*{VERIFIED}.*log record"))
 
     page.get_by_label("from epoch", exact=False).first.fill(str(number))
     page.get_by_label("to epoch").fill(str(before))
@@ -162,7 +162,7 @@ def test_a_halt_shows_within_a_second_and_its_command_clears_it(page, fleet):
         shown_ms = page.evaluate("window.shownAt")
         orders = (one["fields"] for one in fleet.api("governance/objects")["orders"])
         took_ms.append(shown_ms - next(o["issued_at"] for o in orders if o["halt_id"] == halt_id))
-        expect(red(page, "Halted")).to_contain_text(f"signed by 1 halt key. {VERIFIED}")
+        expect(red(page, "Halted")).to_contain_text(f"1 of 2 halt keys, 1 needed. {VERIFIED}")
         expect(verdict(page)).not_to_contain_text("No halt")
         _, *command = red(page, "Halted").locator("code").text_content().split()
         keys = ("--key", "trust/keys/resume-1.key", "--key", "trust/keys/resume-2.key")
@@ -170,7 +170,7 @@ def test_a_halt_shows_within_a_second_and_its_command_clears_it(page, fleet):
         expect(verdict(page)).to_contain_text("No halt is in force.")
     expect(page.locator(".story li").first).to_contain_text(f"Clear of {halt_id[:8]}")
     page.locator(".story li").first.get_by_role("link").click()
-    expect(box(page, "Signed bytes")).to_contain_text("signed by 2 resume keys")
+    expect(box(page, "Signed bytes")).to_contain_text("2 of 3 resume keys, 2 needed")
     if min(took_ms) >= 1000 and os.getloadavg()[0] > 2 * os.cpu_count():
         pytest.skip(f"the machine is too busy to judge the time of a halt: {min(took_ms)} ms")
     assert min(took_ms) < 1000

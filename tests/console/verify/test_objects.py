@@ -8,6 +8,7 @@ import pytest
 
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import halt, report, services, trust
+from sidecar.core.objects.signers import signed_by
 from sidecar.core.objects.trust import Mark, Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
@@ -138,6 +139,31 @@ def test_each_field_and_signature_is_judged_as_in_python(verifier, name):
     sound, *others = compare(verifier, kind, [("sound", raw), *damaged])
     assert sound == "valid"
     assert set(others) >= {"valid", "EG601", "EG608", "EG609", "EG610"}
+
+
+def test_names_of_holders_are_judged_as_in_python(verifier):
+    edges = (
+        "\x1f \x7e\x7f\x9f\xa0\xad\u180e\u200a\u200b\u200e\u200f\u2027\u2028\u202e\u202f\u205f"
+        "\u2060\u206f\u2070\ufeff\ufff9\ufffb\ufffc\U0001bca3\U0001d173\U000e007f\U000e0100"
+    )
+    names = (*rotation.NAMES, *rotation.NO_NAMES, None, 1, *edges)
+    keys = (rotation.with_holders({(Role.HALT, 1): name}) for name in names)
+    judged = results(verifier, "trust", [builders.trust_bytes(keys=one) for one in keys])
+    assert judged[: len(rotation.NAMES) + 1] == ["valid"] * len(rotation.NAMES) + ["EG609"]
+
+
+def test_signers_are_named_as_in_python_by_the_document_of_their_time(verifier):
+    old, new = (rotation.with_holders({(Role.RESUME, 1): name}) for name in ("Ada", "Bo"))
+    first = builders.make_trust(keys=old)
+    second = first.open_successor(
+        builders.trust_bytes(keys=new, version=2, prev_sha256=first.sha256, issued_at=NOW - 5), NOW
+    )
+    chain = f"(await openTrustChain(a.slice(1), {NOW})).at(-1)"
+    for document, at in ((first, NOW - 6), (second, NOW - 5)):
+        raw = builders.order_bytes(first, clears="0" * 32, issued_at=at)
+        call = f"nameSigners(await openOrder(a[0], {chain}, {NOW}))"
+        expected = signed_by(document.body, Role.RESUME, dict(envelope.parse(raw, 4096).signatures))
+        assert outcome(verifier, call, raw, first.raw, second.raw) == str(expected)
 
 
 def test_revoked_and_expired_keys_do_not_count(verifier):

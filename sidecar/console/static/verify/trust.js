@@ -33,7 +33,7 @@ export async function countSigners(trust, envelope, roles, atMs, { single = fals
     const keys = new Map(usable.map((key) => [key.id, key.public]));
     const signers = await signersOf(envelope, keys);
     const threshold = single ? 1 : trust.body.roles[role].threshold;
-    if (signers.length >= threshold) return { role, signers, threshold };
+    if (signers.length >= threshold) return { role, signers, threshold, bodies: trust.bodies ?? [trust.body] };
     const named = [...envelope.signatures.keys()];
     const isInvalid = named.some((id) => keys.has(id) && !signers.includes(id));
     const isEnded = named.some((id) => isRevoked(trust, id) || listed.some((key) => key.id === id));
@@ -42,6 +42,17 @@ export async function countSigners(trust, envelope, roles, atMs, { single = fals
   const [code, sentence] = PROBLEMS[problem];
   const { threshold } = trust.body.roles[roles[0]];
   throw new Refusal(code, `${sentence} The role ${roles[0]} needs ${single ? 1 : threshold} of its keys.`);
+}
+
+const short = (id) => id.slice(0, 16);
+export const keyName = (id, { keys }) => (keys[id]?.holder ? `${keys[id].holder} (${short(id)})` : short(id));
+
+/** Names the signers of an object as the trust document of its time does. */
+export function nameSigners({ signers, role, threshold, bodies, body }) {
+  const by = (body.trust ?? body).version;
+  const then = bodies.findLast((one) => (by ? one.version <= by : one.issued_at <= body.issued_at)) ?? bodies[0];
+  return `${signers.map((id) => keyName(id, then)).join(", ")}; ${signers.length} of ${
+    then.roles[role].keyids.length} ${role} keys, ${threshold} needed`;
 }
 
 async function checkConsistent({ _type, keys, roles, quorum: { n, r, w } }) {
@@ -81,7 +92,8 @@ export async function openTrust(raw, nowMs, before = null) {
   }
   await checkConsistent(body);
   const signed = await countSigners({ body }, envelope, ["root"], signedAt);
-  return { body, sha256, ...signed, former: before ? formerKeys(before, { body }) : [] };
+  const bodies = [...before?.bodies ?? [], body];
+  return { body, sha256, ...signed, bodies, former: before ? formerKeys(before, { body }) : [] };
 }
 
 /** Verifies consecutive trust documents, the oldest first, and returns them. */

@@ -5,6 +5,7 @@ import { h } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { facts, hash, mark, notice, part, table, time } from "../../lib/parts.js";
 import { confirmFingerprint, forgetTrust } from "../../verify/remembered.js";
+import { keyName, nameSigners } from "../../verify/trust.js";
 
 const ROLES = {
   root: "trust documents", epoch: "epochs", beat: "beats", halt: "halts", resume: "clears", log: "governance log",
@@ -23,7 +24,7 @@ export const row = (...cells) => h("tr", null, cells.map((cell) => h("td", null,
 export const quote = (text) => text && h("q", null, text);
 export const markOf = ({ by, why }) => mark(by, why);
 export const scopeText = ({ kind, value }) => (kind === "global" ? "all requests" : `${kind} ${value}`);
-export const signedBy = ({ signers, role }) => role && `signed by ${plural(signers.length, `${role} key`)}`;
+export const signedBy = (one) => one.role && `signed by ${nameSigners(one)}`;
 export const to = (query, text) => h("a", { href: link("governance", query) }, text);
 export const toSigned = (signed, text) => to({ ...params(), signed }, text || "signed bytes");
 export const failure = (what, { why }) => notice("closed", `${what} does not verify.`, p(why));
@@ -97,7 +98,7 @@ function confirm({ target }) {
 export const keysBox = (trust, inForce) => box(`Trust document ${trust.body.version}`, trust, ({ roles, revoked }) => [
   table("Keys", ["Role", "Needs", "Keys"], Object.entries(ROLES).map(([role, signs]) => {
     const { keyids, threshold } = roles[role];
-    const key = (id) => div(code(id.slice(0, 16)), " ",
+    const key = (id) => div(code(keyName(id, trust.body)), " ",
       inForce.some((one) => one?.role === role && one.signers.includes(id)) && word("signed"));
     return keyids[0] && row([role, div(soft(`signs ${signs}`))], `${threshold}\xa0of\xa0${keyids.length}`,
       keyids.map(key));

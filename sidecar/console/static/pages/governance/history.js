@@ -14,7 +14,7 @@ function describe({ sha256: signed, body: { seq, version, halt_id, scope, clears
   const changes = seq > 1 && to({ from: seq - 1, to: seq }, "changes");
   if (!halt_id) return ["epoch", to({ epoch: seq }, `Epoch ${seq}`), changes];
   const text = clears ? `Clear of ${clears.slice(0, 8)}` : `Halt ${halt_id.slice(0, 8)} of ${scopeText(scope)}`;
-  return [clears ? "yes" : "halted", to({ signed }, text), `requested by ${requested_by}`];
+  return [clears ? "yes" : "halted", to({ signed }, text), `says it is ${requested_by}`];
 }
 
 const line = (at, symbol, title, reason, ...notes) => h("li", null, icon(symbol), div(h("b", null, title), " ",
@@ -60,7 +60,7 @@ export function differenceBox(query, { message, summary, sections }) {
 
 export const signedBox = (one) => box("Signed bytes", one, (body) => [
   facts(["SHA-256", code(one.sha256)], one.by === "verified" &&
-    ["check", [signedBy(one) ?? "a verified object names this digest", one.signers.map((id) => div(code(id)))]]),
+    ["check", signedBy(one) ?? "a verified object names this digest"]),
   [JSON.stringify(body, null, 2), one.bytes && toText(fromBase64(one.bytes))]
     .map((text, index) => text && [h("h3", null, index ? "As stored" : "Content"), h("pre", { class: "raw" }, text)]),
 ]);

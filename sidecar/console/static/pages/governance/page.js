@@ -61,7 +61,7 @@ function drawTop(state, news, epoch) {
       `${isStale() ? "Was halted" : "Halted"}: ${scopeText(halts[0].body.scope)}${
         halts[1] ? `, and ${halts.length - 1} more` : ""}.`,
       halts.map((one) => [
-        p(halts[1] && h("b", null, `${scopeText(one.body.scope)}: `), quote(one.body.reason), " Requested by ",
+        p(halts[1] && h("b", null, `${scopeText(one.body.scope)}: `), quote(one.body.reason), " Says it is ",
           quote(one.body.requested_by), " at ", time(one.body.issued_at), ", ",
           toSigned(one.sha256, signedBy(one)), ". ", markOf(one)),
         command(`epochgate clear ${one.body.halt_id.replace(/\W/g, "")}`),

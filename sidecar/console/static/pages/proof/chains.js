@@ -3,6 +3,7 @@
 import { h } from "../../lib/dom.js";
 import { duration } from "../../lib/format.js";
 import { facts, hash, icon, mark, part, time } from "../../lib/parts.js";
+import { nameSigners } from "../../verify/trust.js";
 
 const CHAINS = [
   ["Is the record in the log, unchanged?", "record leaf tree checkpoint key witnesses"],
@@ -12,8 +13,6 @@ const CHAINS = [
 export const onPaper = (text) => h("span", { class: "paper" }, text);
 export const digest = (hex) => hex && [hash(hex), onPaper(hex.slice(16))];
 export const markOf = ({ state }) => (state === "unreached" ? "unchecked" : state);
-const keys = ({ signers, threshold }) =>
-  signers && [h("code", null, signers.map((id) => id.slice(0, 8)).join(", ")), ` (${threshold} needed)`];
 const known = (values = {}) => facts(...Object.entries(values).filter(([, value]) => value));
 
 // The title and the facts of each link. A link that was not reached has no values.
@@ -30,9 +29,9 @@ const LINKS = {
     Signed: v.cosigners?.[0] && v.cosigners.map((one) => h("p", null, one.name, " ", time(one.atMs))),
   }],
   beat: (v) => [["Beat ", v.body?.seq], v.body && {
-    Key: keys(v), Signed: [time(v.body.issued_at), `, for ${duration(v.body.ttl_ms)}`],
+    "Signed by": nameSigners(v), Signed: [time(v.body.issued_at), `, for ${duration(v.body.ttl_ms)}`],
   }],
-  epoch: (v) => [["Epoch ", v.body?.seq], { Keys: keys(v), Digest: digest(v.sha256) }],
+  epoch: (v) => [["Epoch ", v.body?.seq], { "Signed by": v.role && nameSigners(v), Digest: digest(v.sha256) }],
   policy: (v) => ["Policy", { Service: v.service, Digest: digest(v.sha256) }],
   trust: (v) => [["Trust document ", v.chain?.[0].body.version], { Fingerprint: digest(v.chain?.[0].sha256) }],
 };
