@@ -7,25 +7,32 @@ with valid signatures that can't both be true, and anyone can verify them.
 
 import os
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import click
 
+from sidecar import clock
 from sidecar.cli.options.common_options import FILE, FOLDER, output_option
+from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import SHORT, format_time
 from sidecar.config import read
 from sidecar.core import canonical, envelope
-from sidecar.core.objects import halt
+from sidecar.core.envelope import Envelope
+from sidecar.core.objects import beat, epoch, halt, trust
 from sidecar.core.objects.halt import NO_HALTS
+from sidecar.core.objects.signers import name_keys, signed_by
+from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.peers.high_water_marks import DIGEST_LINE, Latch, Marks
 from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.sync.marks_file import FILE as MARKS_FILE
 
 ENVELOPE_MAX_BYTES = 64 * 1024  # of the largest object that can contradict another
+_ROLES = {beat.PAYLOAD_TYPE: Role.BEAT, epoch.PAYLOAD_TYPE: Role.EPOCH}
 
 EXAMPLE = """\b
 Example:
@@ -58,9 +65,13 @@ def evidence(config: Path | None, state: Path | None, out: Path | None, output: 
     quarantine, run `epochgate clear EVIDENCE` with enough resume keys. EVIDENCE is an ID in the
     first column. `epochgate clear --quarantine` finds the IDs of the whole fleet.
     """
-    kept = load_marks(_state_folder(config, state))
+    folder, trust_file = _find_files(config, state)
+    kept = load_marks(folder)
+    document = _trust_in_force(kept, trust_file)
     cleared = NO_HALTS.union(halt.parse_unverified(raw.encode()) for raw in kept.halts).cleared
-    conflicts = [_conflict_json(latch, cleared=latch.evidence in cleared) for latch in kept.latches]
+    conflicts = [
+        _conflict_json(latch, document, cleared=latch.evidence in cleared) for latch in kept.latches
+    ]
     if out is not None:
         _write_envelopes(out, kept.latches)
     if output == "json":
@@ -74,13 +85,26 @@ def evidence(config: Path | None, state: Path | None, out: Path | None, output: 
         console.print_text("", f"written: {2 * len(conflicts)} envelopes in {out}")
 
 
-def _state_folder(config: Path | None, state: Path | None) -> Path:
+def _find_files(config: Path | None, state: Path | None) -> tuple[Path, Path | None]:
+    """Return the state folder and, if the configuration is given, the trust file."""
     if (config is None) == (state is None):
         raise CliError("evidence: use either --config sidecar.yaml or --state DIR", console.USAGE)
     if config is not None:
-        return read.read_sidecar(config, os.environ, files=False).config.state_dir
+        settings = read.read_sidecar(config, os.environ, files=False).config
+        return settings.state_dir, settings.trust_file
     assert state is not None, "one of the two"
-    return state
+    return state, None
+
+
+def _trust_in_force(kept: Marks, trust_file: Path | None) -> Trust | None:
+    """Return the trust document of the sidecar, or None if it is not at hand."""
+    with suppress(CliError, OSError, ProtocolError):  # the evidence must be shown without it too
+        if kept.trust_envelope is not None:
+            return trust.parse(kept.trust_envelope.encode(), clock.now().wall)
+        pinned = None if trust_file is None else load_trust(trust_file)
+        if pinned is not None and pinned.sha256 == kept.trust.sha256:
+            return pinned
+    return None
 
 
 def load_marks(folder: Path) -> Marks:
@@ -106,17 +130,17 @@ def load_marks(folder: Path) -> Marks:
         ) from None
 
 
-def _conflict_json(latch: Latch, *, cleared: bool) -> dict[str, Any]:
+def _conflict_json(latch: Latch, document: Trust | None, *, cleared: bool) -> dict[str, Any]:
     return {
         "evidence": latch.evidence,
         "reason": latch.reason,
         "title": BY_CODE[latch.reason].title,
         "cleared": cleared,
-        "objects": [_object_json(raw.encode()) for raw in latch.envelopes],
+        "objects": [_object_json(raw.encode(), document) for raw in latch.envelopes],
     }
 
 
-def _object_json(raw: bytes) -> dict[str, Any]:
+def _object_json(raw: bytes, document: Trust | None) -> dict[str, Any]:
     """Return one side of a contradiction: its type, number and signers, and the envelope."""
     sealed = envelope.parse(raw, ENVELOPE_MAX_BYTES)
     payload = canonical.parse(sealed.unverified_payload, ENVELOPE_MAX_BYTES)
@@ -130,8 +154,18 @@ def _object_json(raw: bytes) -> dict[str, Any]:
         "issued_at": inner.get("issued_at"),
         "epoch": inner.get("epoch"),
         "signed_by": [key for key, _ in sealed.signatures],
+        "signers": _describe_signers(sealed, document),
         "envelope": raw.decode(),
     }
+
+
+def _describe_signers(sealed: Envelope, document: Trust | None) -> str:
+    """Return the valid signatures, or else the key IDs that the envelope claims."""
+    if document is not None:
+        role = _ROLES.get(sealed.payload_type, Role.ROOT)
+        if valid := envelope.signed_by(sealed, document.keys[role]):
+            return str(signed_by(document.body, role, valid))
+    return f"{name_keys(key for key, _ in sealed.signatures)}; not checked here"
 
 
 def _rows(conflicts: list[dict[str, Any]]) -> Iterator[list[object]]:
@@ -144,7 +178,7 @@ def _rows(conflicts: list[dict[str, Any]]) -> Iterator[list[object]]:
                 *(named if index == 0 else ["", "", ""]),
                 f"{side['type']} {side['seq']} {side['sha256'][:SHORT]}"
                 f"{vouched}, {format_time(side['issued_at'])}",
-                " ".join(key[:SHORT] for key in side["signed_by"]),
+                side["signers"],
             ]
 
 

@@ -12,9 +12,10 @@ from sidecar.core import envelope
 from sidecar.core.follower import events
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.objects import beat
+from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
 from sidecar.sync.marks_file import FILE
-from tests import builders
+from tests import builders, rotation
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)
@@ -46,6 +47,16 @@ def test_both_sides_of_a_contradiction_are_shown(tmp_path: Path, state: Follower
     assert done.exit_code == 0
     assert "EG803" in done.output
     assert done.output.count("epochgate.beat.v1+json 7 ") == 2
+
+
+def test_signers_are_named_only_if_the_trust_document_is_at_hand(tmp_path, state) -> None:
+    digits = builders.signer(Role.BEAT, 1).key_id[:16]
+    assert ask(tmp_path, state).output.count(f"{digits}; not checked here") == 2
+    keys = rotation.with_holders({(Role.BEAT, 1): "East"})
+    raw = builders.trust_bytes(version=2, prev_sha256=TRUST.sha256, keys=keys)
+    state.successor = TRUST.open_successor(raw, builders.NOW)
+    state.adopt_successor()
+    assert ask(tmp_path, state).output.count(f"East ({digits}); 1 of 2 beat keys") == 2
 
 
 def test_the_envelopes_verify_by_themselves(tmp_path: Path, state: FollowerState) -> None:
