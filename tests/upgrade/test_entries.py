@@ -1,4 +1,6 @@
-"""Entries for single services in a fleet in which processes of the first release run."""
+"""New fields of signed objects in a fleet in which processes of the first release run."""
+
+import json
 
 from sidecar.cli.output.console import BAD_DATA
 from tests.drills.harness.members import until
@@ -51,3 +53,34 @@ def test_entries_are_refused_until_the_upgrade_and_removed_before_a_downgrade(tm
             chat.state / "audit/log.vkey",
             cwd=tmp_path,
         )
+
+
+def test_names_of_key_holders_are_refused_until_the_upgrade(tmp_path, first):
+    with running_fleet(tmp_path) as fleet:
+        fleet.prepare(services=("chat",), authorities=2)
+        chat, old_authority = fleet.sidecar, fleet.authorities[1]
+        chat.configure({"sync": {"quorum": 2, "ttl": "4s", "skew": "500ms", "drift": "2000ppm"}})
+        old_authority.configure({"beat": {"ttl": "4s"}})
+        chat.release = old_authority.release = first
+        fleet.start()
+        until("both authorities sign", lambda: len(fleet.peers[0].beats("prod")) == 2)
+        key = json.loads(fleet.command("trust", "show", "-o", "json"))["signers"][0]
+        fleet.command("trust", "set-holder", key, "--name", "Ada", "--out", "named.json")
+
+        refused = fleet.run("trust", "sign", "named.json")
+        assert refused.status == BAD_DATA
+        assert "2 running processes are older: authority " in refused.err
+        fleet.command("trust", "sign", "named.json", "--force")
+        assert fleet.run("trust", "publish", "named.json").status == BAD_DATA
+        fleet.expect_serving()
+
+        old_authority.release = None
+        old_authority.restart()
+        fleet.remove_load(chat)
+        fleet.command("trust", "publish", "named.json", "--force", "--no-update-file")
+        until("the old sidecar denies", lambda: chat.status()["state"] != "running")
+        chat.release = None
+        chat.restart()
+        until("the upgraded sidecar has the names", lambda: chat.status()["trust_version"] == 2)
+        fleet.add_load(chat)
+        fleet.expect_serving()

@@ -97,7 +97,7 @@ EXPIRES = click.option(
 @click.option("--threshold", type=COUNT, show_default="unchanged",
               help="Number of keys of the role that must sign from now on.")  # fmt: skip
 @draft_options
-def rotate(
+def rotate(  # noqa: PLR0913, one for each option
     *,
     editor: DraftEditor,
     role: str,

@@ -48,11 +48,8 @@ def check(
         needs = " and ".join(f"{one.name} need version {one.since}" for one in features)
         problems, advice = [f"{needs}, but the running processes could not be checked"], _RETRY
     else:
-        bodies, now, advice = (
-            [canonical.dump(one.body) for one in later],
-            shown.change.now,
-            _UPGRADE,
-        )
+        bodies, now = [canonical.dump(one.body) for one in later], shown.change.now
+        advice = _UPGRADE
         problems = target.run(
             lambda peers: versions.check_readers(peers, current, bodies, now, force=True)
         )

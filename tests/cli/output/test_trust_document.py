@@ -56,7 +56,7 @@ def test_next_version_that_says_the_same_changes_nothing() -> None:
         ),
         (
             trust_edits.set_not_after(BODY, Role.BEAT, NOW + DAY_MS),
-            [f"key {key.key_id[:12]} not after" for key in builders.signers(Role.BEAT, 2)],
+            [f"key {key.key_id[:16]} not after" for key in builders.signers(Role.BEAT, 2)],
         ),
     ],
 )
@@ -68,7 +68,7 @@ def test_revocation_that_is_dropped_is_a_line() -> None:
     before = trust_edits.revoke_key(BODY, BEAT.key_id, "stolen", NOW)
     after = msgspec.structs.replace(before, revoked=())
     assert trust_document.list_changes(before, after) == [
-        ("revocation dropped", BEAT.key_id[:12], None)
+        ("revocation dropped", BEAT.key_id[:16], None)
     ]
 
 
@@ -90,7 +90,7 @@ def test_document_is_printed_with_its_floors_and_revoked_keys() -> None:
         trust_document.print_trust(trust.build_unsigned(body))
 
     output = CliRunner().invoke(command).output
-    assert "floors:  epoch 4 (abababababab), beats -, halts 2" in output
+    assert "floors:  epoch 4 (abababababababab), beats -, halts 2" in output
     assert "stolen" in output
     assert "\x1b" not in output
 

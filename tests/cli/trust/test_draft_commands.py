@@ -63,8 +63,8 @@ def test_role_gets_new_keys_whose_secrets_stay_in_their_files(folder: Path) -> N
         assert before + 30 * DAY_MS <= end <= clock.now().wall + 30 * DAY_MS
         assert json.loads(file.read_text())["seed"] not in result.output
     assert ids(body, Role.BEAT) > old(Role.BEAT, 1, 2)
-    short = " ".join(key[:12] for key in sorted(old(Role.BEAT, 1, 2)))
-    assert f"These old beat keys stay valid: {short}" in result.output
+    short = " ".join(key[:16] for key in sorted(old(Role.BEAT, 1, 2)))
+    assert f"These old beat keys stay valid: {short.replace(' ', ', ')}" in result.output
     assert f"epochgate trust revoke {short} --reason replaced --trust " in result.output
 
 

@@ -20,7 +20,7 @@ NEW = "--generate 2 --out-keys new"
 
 
 def key(role, *numbers):
-    return " ".join(signer(role, number).key_id[:12] for number in numbers)
+    return " ".join(signer(role, number).key_id[:16] for number in numbers)
 
 
 def test_only_changes_that_stop_instances_name_them(operator, monkeypatch):
