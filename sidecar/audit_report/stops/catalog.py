@@ -126,13 +126,21 @@ class Catalog:
         self._clears: dict[str, dict[str, Order]] = {}
 
     def add_signed(
-        self, order: halt.Order, signed_by: SignedBy | None, recorded_at: int | None = None
-    ) -> None:
-        """Add a signed order; `recorded_at` is the time of its record in a governance log."""
+        self, order: halt.Order, signed_by: SignedBy | None, recorded_at: int | None = None, *,
+        is_void: bool = False,
+    ) -> None:  # fmt: skip
+        """Add a signed order.
+
+        Args:
+            order: A halt or a clear.
+            signed_by: Its valid signatures.
+            recorded_at: The time of its record in a governance log.
+            is_void: Whether the newest trust document refuses it. A halt stays in force anyway.
+        """
         body = order.body
         described = Order(
             body.halt_id, order.sha256, body.issued_at, body.reason, body.requested_by, signed_by,
-            recorded_at,
+            recorded_at, is_void and body.action == "clear",
         )  # fmt: skip
         self._add(described, body.scope, body.clears)
 

@@ -58,6 +58,8 @@ class StopCollector:
 
     def _touches_period(self, stop: KnownStop) -> bool:
         last_ms = stop.began_at if stop.kind == "drill" else stop.ended_at
+        if stop.clears and all(clear.is_void for clear in stop.clears.values()):
+            last_ms = None
         if last_ms is not None:
             # A sidecar obeys a halt until the clear has reached it.
             ends = (effect.cleared for effect in self._effects[stop] if effect.obeyed)
@@ -76,8 +78,8 @@ class StopCollector:
         )  # fmt: skip
 
     def _state(self, stop: KnownStop) -> State:
-        ended_at, until_ms = stop.ended_at, self._period.until_ms
-        if ended_at is not None and (until_ms is None or ended_at < until_ms):
+        clears = (clear for clear in stop.clears.values() if not clear.is_void)
+        if any(self._period.overlaps(clear.issued_at, None) for clear in clears):
             return "cleared"
         return "drill" if stop.kind == "drill" else "in force"
 

@@ -6,7 +6,7 @@ from sidecar.audit_report.stops.catalog import Catalog, parse_recorded_order
 from sidecar.audit_report.stops.collector import StopCollector
 from sidecar.audit_report.stops.stop import Section
 from sidecar.authority.evidence.history import History
-from sidecar.core.objects.signers import signed_by
+from sidecar.core.objects import halt
 
 __all__ = ["Collector", "Section", "add_history"]
 
@@ -16,17 +16,17 @@ class Collector(StopCollector):
 
     def __init__(self, period: Period, governance: Governance) -> None:
         catalog = Catalog()
-        add_history(catalog, governance.history)
+        add_history(catalog, governance.history, period)
         super().__init__(period, catalog)
 
 
-def add_history(catalog: Catalog, history: History) -> None:
-    """Add the orders that the authorities have recorded."""
+def add_history(catalog: Catalog, history: History, period: Period) -> None:
+    """Add the orders that the authorities have recorded; later revocations do not count."""
+    known = [trust for trust in history.chain if period.overlaps(trust.body.issued_at, None)]
     for order in history.orders:
         if order.body is not None:
-            valid = order.approval
-            signers = valid and signed_by(valid.trust.body, valid.role, valid.signers)
-            catalog.add_signed(order.body, signers, order.recorded_ms)
+            is_void = bool(known) and halt.is_void(order.body, known[-1])
+            catalog.add_signed(order.body, order.signed_by, order.recorded_ms, is_void=is_void)
             continue
         # The envelope is missing. Commands use the time of signing as the number of an order.
         detail = {**order.detail, "action": order.kind, "issued_at": order.number}

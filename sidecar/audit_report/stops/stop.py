@@ -25,6 +25,8 @@ class Order(msgspec.Struct, frozen=True):
         says_it_is: The name that the signer typed (`--by`). Nothing proves it.
         signed_by: The keys that signed it; None if its signatures could not be checked.
         recorded_at: When an authority recorded it; None if no governance log has it.
+        is_void: Whether it is a clear whose keys were revoked later, so that sidecars which start
+            now obey the halt again.
     """
 
     id: str
@@ -34,6 +36,7 @@ class Order(msgspec.Struct, frozen=True):
     says_it_is: str
     signed_by: SignedBy | None = None
     recorded_at: int | None = None
+    is_void: bool = False
 
 
 class Moment(msgspec.Struct, frozen=True):

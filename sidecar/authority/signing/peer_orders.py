@@ -34,12 +34,14 @@ class PeerOrders:
         orders: The halts and clears.
         outdated: Orders that only an earlier trust document accepts.
         results: Peer -> `ok`, or why it did not answer.
+        chain: The trust documents up to `trust`, oldest first, as far back as they were found.
     """
 
     trust: Trust
     orders: OrderSet
     outdated: OrderSet
     results: Mapping[str, str]
+    chain: Sequence[Trust]
 
     @property
     def answered(self) -> int:
@@ -67,7 +69,8 @@ async def read_all_orders(peers: Sequence[PeerLike], pinned: Trust, now: WallMs)
                 (valid if document is chain[-1] else outdated).append(order)
                 break
     halts = [order for order in outdated if order.body.action == "halt"]
-    return PeerOrders(chain[-1], NO_HALTS.union(valid + halts), NO_HALTS.union(outdated), results)
+    orders = NO_HALTS.union(valid + halts)
+    return PeerOrders(chain[-1], orders, NO_HALTS.union(outdated), results, chain)
 
 
 async def _read_chain(

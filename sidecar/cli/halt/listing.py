@@ -1,0 +1,144 @@
+"""`epochgate halts`: list halts with their clears and signers, and what they did in audit logs."""
+
+import os
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import click
+
+from sidecar import clock
+from sidecar.audit.read import journal_set, verifier
+from sidecar.audit_report.period import Period
+from sidecar.audit_report.stops.catalog import Catalog
+from sidecar.audit_report.stops.collector import StopCollector
+from sidecar.audit_report.stops.section import add_history
+from sidecar.authority.evidence.history import order_signers
+from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.peer_orders import read_all_orders
+from sidecar.cli.halt import delivery, stop_output
+from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
+from sidecar.cli.options.governance_options import GOVERNANCE, GovernanceOptions
+from sidecar.cli.options.journal_options import progress_reporter, read_stored_key
+from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, peer_options
+from sidecar.cli.options.period_options import period_options
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.config import read
+from sidecar.core.log.record import Record
+
+EXAMPLE = """\b
+Example:
+  epochgate halts --config authority.yaml
+  epochgate halts --config authority.yaml --audit audit --since 7d
+"""
+
+
+@click.command(epilog=EXAMPLE)
+@peer_options
+@click.option("--audit", "logs", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
+              help="Folder with audit logs or exports, at any depth. The command shows what each "
+                   "halt did in them. Can be repeated.")  # fmt: skip
+@GOVERNANCE
+@period_options
+@output_option
+def halts(
+    *, options: PeerOptions, logs: tuple[Path, ...], governance_folders: tuple[Path, ...],
+    period: Period, output: str,
+) -> None:  # fmt: skip
+    """List all halts, oldest first, with their clears and who signed them.
+
+    The list includes cleared halts. It also includes drills, which are tests that stop nothing.
+    "Signed by" is what the signatures prove. "Says it is" is the text of --by, which proves
+    nothing. The orders are read from the peers, or with --governance from the records of the
+    authorities. --since and --until select the halts that were in force at some time in between.
+
+    With --audit, the command also shows when each sidecar obeyed and resumed, how many requests it
+    refused and cut, and how many passed between the signing and the effect. With --audit or
+    --governance, it also lists quarantines.
+
+    Exit status 80: a log does not verify, or a request was permitted in spite of a halt.
+    """
+    catalog, faults = Catalog(), list[str]()
+    if governance_folders:
+        governance = GovernanceOptions(governance_folders, _trust_file(options)).load(period)
+        add_history(catalog, governance.history, period)
+        faults += governance.faults
+    elif options.config or options.peers or not logs:
+        _add_from_peers(catalog, options.resolve())
+    collector = StopCollector(period, catalog)
+    faults += _read_logs(logs, collector)
+    section = collector.section()
+    has_records = bool(logs or governance_folders)
+    stops = [stop for stop in section.stops if has_records or stop.halt is not None]
+    if output == "json":
+        console.print_json([stop_output.as_json(stop, has_logs=bool(logs)) for stop in stops])
+    else:
+        stop_output.print_stops(stops, has_logs=bool(logs))
+    for limit in section.limits:
+        console.print_text(f"note: {limit}", err=True)
+    if faults := [*faults, *section.faults]:
+        for fault in faults[:-1]:
+            console.print_text(f"error: halts: {fault}", err=True)
+        raise CliError(f"halts: {faults[-1]}", console.VERIFICATION_FAILED)
+
+
+def _trust_file(options: PeerOptions) -> Path | None:
+    if options.trust_file is None and options.config is not None:
+        return read.read_authority(options.config, os.environ, files=False).config.trust_file
+    return options.trust_file
+
+
+def _add_from_peers(catalog: Catalog, target: PeerTarget) -> None:
+    found = target.run(lambda peers: read_all_orders(peers, target.trust, clock.now().wall))
+    answered, need = found.answered, found.trust.body.quorum.r
+    if not answered:
+        why = explain_failures(found.results)
+        raise CliError(f"halts: no peer answered {why}", console.UNAVAILABLE)
+    if answered < need:
+        console.print_text(
+            f"warning: halts: {answered} of {need} needed peers answered; halts may be missing "
+            f"{explain_failures(found.results)}",
+            err=True,
+        )
+    doubtful = {order.body.clears or order.body.halt_id for order in found.outdated.orders}
+    for halt_id in sorted(doubtful & {order.body.halt_id for order in found.orders.active}):
+        console.print_text(
+            f"warning: halts: trust version {found.trust.version} does not accept the key of halt "
+            f"{halt_id} or of its clear, so sidecars may disagree about this halt; end it with: "
+            f"{delivery.clear_command(found.trust, halt_id)}",
+            err=True,
+        )
+    for order in found.orders.union(found.outdated.orders).orders:
+        is_void = order in found.outdated.orders
+        catalog.add_signed(order, order_signers(found.chain, order), is_void=is_void)
+
+
+def _read_logs(folders: Sequence[Path], collector: StopCollector) -> list[str]:
+    """Verify the logs, give their records to the collector, and return what is wrong with them."""
+    faults = []
+    keys = {log: read_stored_key(log) for log in journal_set.find_distinct(folders)}
+    names = {log: key.name if key else journal_set.claimed_name(log) for log, key in keys.items()}
+    # The log of a follower has the orders, and its name comes before those of its workers.
+    previous = None
+    for log in sorted(keys, key=lambda log: (names[log], log)):
+        name = names[log]
+        if not name or name == previous:
+            problem = "another folder has other records of this log" if name else "it has no name"
+            faults.append(f"{log} was left out, because {problem}; see: epochgate audit verify")
+            continue
+        previous = name
+
+        def begin_reading(name: str = name) -> Callable[[Record], None]:
+            collector.begin_log(name)
+            return collector.add
+
+        report = verifier.verify(log, keys[log], progress_reporter(), begin_reading)
+        if report.fault is not None:
+            faults.append(
+                f"{log} does not verify, so its numbers may be wrong or incomplete: "
+                f"{report.fault.why}; see: epochgate audit verify"
+            )
+        elif not report.verified:
+            console.print_text(f"note: {log}: no signed checkpoint covers the records", err=True)
+    console.show_progress("")
+    return faults
