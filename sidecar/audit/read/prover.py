@@ -7,6 +7,7 @@ keep the roots of subtrees, so that only a few records are read for each proof.
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints, log_start, segments
@@ -15,7 +16,7 @@ from sidecar.audit.read import lookup
 from sidecar.core.log import merkle, proof
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.tiles import Tiler
+from sidecar.core.log.tiles import WIDTH, Tiler
 from sidecar.core.log.tlog_proof import TlogProof
 from sidecar.core.reason import ProtocolError, Reason
 
@@ -158,10 +159,14 @@ def _export(
     raw, checkpoint = _newest_checkpoint(folder, key)
     if start.pruned:
         raise PrunedError(f"records 0 to {start.pruned - 1} were pruned")
-    tiler = Tiler()
-    for line, leaf in _signed_records(folder, start, checkpoint, progress):
-        for name, content in tiler.append(line, leaf):
+    tiler, size, lines = Tiler(), 0, segments.first_lines(folder, 0, checkpoint.size)
+    while entries := list(islice(lines, WIDTH)):
+        for name, content in tiler.extend(entries, list(map(merkle.leaf_hash, entries))):
             _replace_file(to / name, content)
+        size += sum(map(len, entries)) + len(entries)
+        if progress is not None and tiler.size % PROGRESS_RECORDS < len(entries):
+            progress(tiler.size, size)
+    _check_root(tiler.size, tiler.root(), checkpoint)
     for name, content in tiler.partial_files():
         _replace_file(to / name, content)
     _replace_file(to / checkpoints.VKEY, f"{key}\n".encode())
@@ -214,10 +219,14 @@ def _signed_records(
         yield line, leaf
         if progress is not None and tree.size % PROGRESS_RECORDS == 0:
             progress(tree.size, size)
-    if tree.size < checkpoint.size:
-        detail = f"{tree.size} records, but the checkpoint covers {checkpoint.size}"
+    _check_root(tree.size, tree.root(), checkpoint)
+
+
+def _check_root(size: int, root: bytes, checkpoint: Checkpoint) -> None:
+    if size < checkpoint.size:
+        detail = f"{size} records, but the checkpoint covers {checkpoint.size}"
         raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, detail)
-    if tree.root() != checkpoint.root:
+    if root != checkpoint.root:
         raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, "the records do not match the checkpoint")
 
 

@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from sidecar.core.log.merkle import Tree
+from sidecar.core.log.merkle import Tree, node_hash
 from sidecar.core.reason import ProtocolError, Reason
 
 WIDTH = 256  # hashes of a full tile, entries of a full bundle
@@ -97,10 +97,10 @@ def bundle(entries: Iterable[bytes]) -> bytes:
 
 def tile_root(hashes: Sequence[bytes]) -> bytes:
     """Return the root over the hashes of a full tile, which is its hash on the next level."""
-    tree = Tree()
-    for item in hashes:
-        tree.append(item)
-    return tree.root()
+    assert len(hashes) == WIDTH, "only a full tile has a hash on the next level"
+    while len(hashes) > 1:
+        hashes = list(map(node_hash, hashes[::2], hashes[1::2]))
+    return hashes[0]
 
 
 class Tiler:
@@ -117,9 +117,14 @@ class Tiler:
 
     def append(self, entry: bytes, leaf: bytes) -> Iterator[tuple[str, bytes]]:
         """Add an entry and its leaf hash, and yield each full file as (path, content)."""
-        self._entries.append(entry)
-        self._levels[0].append(leaf)
-        self.size += 1
+        return self.extend([entry], [leaf])
+
+    def extend(self, entries: list[bytes], leaves: list[bytes]) -> Iterator[tuple[str, bytes]]:
+        """Like `append`, for entries that all fit into the current bundle."""
+        assert len(self._entries) + len(entries) <= WIDTH, "the entries fit into the bundle"
+        self._entries += entries
+        self._levels[0] += leaves
+        self.size += len(entries)
         if len(self._entries) == WIDTH:
             yield path(ENTRIES, self.size // WIDTH - 1), bundle(self._entries)
             self._entries.clear()
@@ -132,6 +137,16 @@ class Tiler:
             if level == len(self._levels):
                 self._levels.append([])
             self._levels[level].append(tile_root(full))
+
+    def root(self) -> bytes:
+        """Return the Merkle root over all entries so far."""
+        subtrees: list[bytes] = []
+        for hashes in reversed(self._levels):
+            tree = Tree()
+            for item in hashes:
+                tree.append(item)
+            subtrees += tree.subtrees
+        return Tree(self.size, subtrees).root()
 
     def partial_files(self) -> Iterator[tuple[str, bytes]]:
         """Yield each file that is not full as (path, content)."""
