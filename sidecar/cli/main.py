@@ -63,7 +63,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "sidecar.cli.halt.commands:halt",
         "Stop the fleet or a part of it with a signed order.",
     ),
-    "halts": ("sidecar.cli.halt.commands:halts", "List all halts."),
+    "halts": ("sidecar.cli.halt.listing:halts", "List all halts."),
     "halt-check": (
         "sidecar.cli.halt.halt_check:halt_check",
         "Check that a halt would reach each sidecar.",
