@@ -24,3 +24,8 @@ def reason_text(code: str) -> str:
     """Return a reason code with its title, or alone if this version does not know it."""
     reason = BY_CODE.get(code)
     return code if reason is None else f"{code} ({reason.title})"
+
+
+def sentence(text: str) -> str:
+    """Return a phrase with a capital letter at its start and a full stop at its end."""
+    return text[:1].upper() + text[1:].removesuffix(".") + "."

@@ -212,7 +212,9 @@ class Collector:
             "No outcome is recorded for {} with a permit. They were still running, or their "
             "process ended first; the service may have received them.": total.without_outcome,
         }
-        return [text.format(counted(count, "request")) for text, count in sentences.items() if count]
+        return [
+            text.format(counted(count, "request")) for text, count in sentences.items() if count
+        ]
 
 
 def _epoch_counts(epoch: EpochRef | None, tallies: list[Tally]) -> EpochCounts:

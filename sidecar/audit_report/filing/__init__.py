@@ -1,0 +1,1 @@
+"""The folder of a report: its files, their digests, and how it is written and checked."""

@@ -1,0 +1,79 @@
+"""The result of each requirement in section 7."""
+
+import json
+
+import pytest
+
+from sidecar.audit_report.record_ref import RecordRef
+from sidecar.explain.requirements import ITEMS
+from tests.audit_report.logs.fleet import MINUTE, Fleet
+from tests.audit_report.reports import replace_in, report_of
+from tests.builders import DOMAIN, NOW
+
+
+@pytest.fixture
+def fleet(tmp_path):
+    return Fleet(tmp_path)
+
+
+def rows_of(fleet, changes=(), **run):
+    """Return the rows after a run in which all checks passed, except those in `changes`."""
+    passed = {"result": "held", "seen": "it works", "checks": ["a", "b"], "checks_total": 2}
+    items = [
+        {"item": item.id, "requirement": "", "mechanism": "", "missing": ""}
+        | passed
+        | dict(changes).get(item.id, {})
+        for item in ITEMS
+    ]
+    here = {
+        "at_ms": NOW, "version": "0.3.0", "target": "installation", "domain": DOMAIN, "epoch": 1,
+        "instance": fleet.pods[0].instance,
+    }  # fmt: skip
+    file = fleet.folder / "conformance.json"
+    file.write_text(json.dumps({"run": here | run, "items": items}), encoding="utf-16")
+    return {row.id: row for row in report_of(fleet, conformance=file).requirements.items}
+
+
+def test_an_item_is_held_only_if_all_its_checks_ran_and_the_epochs_demand_it(fleet):
+    rows = rows_of(fleet, {
+        "1.1": {"result": "in part", "checks": ["a"]}, "2.2": {"checks": ["a"]},
+        "3.1": {"result": "BROKEN"}, "4.6": {"result": "not tested", "checks": []},
+    })  # fmt: skip
+    assert [rows[item].result for item in ("8.2", "1.1", "2.2", "3.1", "4.6", "3.4", "10.1")] == [
+        "held", "in part", "in part", "broken", "not tested", "not demanded", "not demanded",
+    ]  # fmt: skip
+    assert rows["1.1"].evidence == ("1 of 2 checks ran: it works.",)
+
+
+@pytest.mark.parametrize(
+    "run", [{"target": "test fleet"}, {"instance": "another"}, {"domain": "another"}, {"epoch": 7}]
+)
+def test_nothing_is_held_by_checks_of_another_fleet_or_time(fleet, run):
+    assert "held" not in {row.result for row in rows_of(fleet, **run).values()}
+
+
+def test_records_limit_or_contradict_what_the_checks_found(fleet):
+    pod = fleet.run_pod(3, stop=None)
+    pod.decide(fleet.epoch, at=31 * MINUTE)
+    pod.add("stop", at=40 * MINUTE)
+    fleet.authority.issue_epoch(at=35 * MINUTE, enforcement="observe")
+    fleet.pods.append(pod)
+    fleet.write()
+    replace_in(fleet.pods[0].folder / "00000000.jsonl", b"/v1/chat", b"/v1/that")
+    rows = rows_of(fleet)
+    assert [rows[item].result for item in ("8.7", "4.9", "6.7")] == ["in part", "in part", "broken"]
+    assert rows["4.9"].evidence[0].startswith("Not demanded in 1 of 2 epochs")
+
+
+def test_records_alone_show_an_item_in_part_with_their_numbers(fleet):
+    pod = fleet.run_pod(3, minutes=(), stop=None)
+    pod.add("lifecycle", {"step": 2, "ok": True}, at=1)
+    pod.add("lifecycle", {"step": 3, "ok": False}, at=1)
+    pod.deny(fleet.epoch, at=2, reason="EG103")
+    fleet.pods.append(pod)
+    fleet.write()
+    rows = {row.id: row for row in report_of(fleet).requirements.items}
+    assert (rows["9.2"].result, rows["9.2"].records) == ("in part", (RecordRef(pod.origin, 1),))
+    assert (rows["3.1"].result, rows["3.1"].records) == ("in part", (RecordRef(pod.origin, 3),))
+    assert rows["9.3"].result == rows["4.6"].result == "not tested"
+    assert "held" not in {row.result for row in rows.values()}
