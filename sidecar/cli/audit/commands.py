@@ -17,6 +17,7 @@ from sidecar.cli.audit.digest import digest
 from sidecar.cli.audit.lineage import lineage
 from sidecar.cli.audit.prune import prune
 from sidecar.cli.audit.query import query, stats
+from sidecar.cli.audit.report import report
 from sidecar.cli.audit.stored_logs import list_logs, pack
 from sidecar.cli.audit.verify import verify
 from sidecar.cli.options import witness_options
@@ -64,6 +65,7 @@ audit.add_command(stats)
 audit.add_command(digest)
 audit.add_command(lineage)
 audit.add_command(prune)
+audit.add_command(report)
 audit.add_command(list_logs)
 audit.add_command(pack)
 audit.add_command(witness_options.tlog_policy_command)
