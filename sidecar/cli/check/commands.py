@@ -21,6 +21,7 @@ from click.core import ParameterSource
 from sidecar import clock
 from sidecar.cli import kubectl
 from sidecar.cli.check import (
+    digest_keys,
     file_checks,
     fleet_checks,
     governance_checks,
@@ -61,6 +62,7 @@ CHECKS: Mapping[str, Callable[[Deployment], Iterable[Finding]]] = {
     "clocks": fleet_checks.clocks,
     "disk": file_checks.disk,
     "sidecars": fleet_checks.sidecars,
+    "subjects": digest_keys.subjects,
     "service": service_checks.service,
     "bypass": service_checks.ways_around,
 }

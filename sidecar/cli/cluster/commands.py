@@ -114,9 +114,10 @@ def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:
 def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
     """Create or renew what gated pods need in a namespace.
 
-    The command copies the peers' password and the token of the log store into the Secret
-    epochgate-credentials, and creates the NetworkPolicies. Use it for a namespace that is not in
-    the values of the chart, and after a password has changed.
+    The command copies the peers' password, the token of the log store and the digest key into the
+    Secret epochgate-credentials, and creates the NetworkPolicies. It creates the digest key if the
+    cluster has none. Use it for a namespace that is not in the values of the chart, and after a
+    password has changed.
 
     Exit status 69: kubectl has failed, or the chart is not installed.
     """
@@ -130,6 +131,7 @@ def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
     data = (kubectl.find("secret", READER_SECRET, release_namespace) or {}).get("data", {})
     store = (kubectl.find("secret", LOG_STORE_SECRET, release_namespace) or {}).get("data", {})
     data |= {"log-store": store["token"]} if "token" in store else {}
+    data |= release.shared_digest_key(release_namespace)
     for namespace in namespaces:
         objects = json.loads(found["data"]["objects.json"])["items"]
         for one in objects:

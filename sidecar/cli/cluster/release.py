@@ -26,6 +26,7 @@ NAMESPACE = names.SYSTEM_NAMESPACE
 VALUES_FILE = "values.yaml"
 READER_SECRET, WRITER_SECRET = "epochgate-redis-reader", "epochgate-redis-writer"
 LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
+DIGEST_SECRET, DIGEST_KEY = "epochgate-digest-key", "digest-key"
 _TOKEN_BYTES = 32
 
 
@@ -36,6 +37,26 @@ def gate_commands(namespace: str) -> list[str]:
         f"kubectl label namespace {name} {names.GATE_LABEL}={names.GATE_REQUIRED}",
         f"kubectl --namespace {name} rollout restart deployment",
     ]
+
+
+def shared_digest_key(namespace: str) -> dict[str, str]:
+    """Return the digest key of a release as the data of a Secret, and create it if it is missing.
+
+    A chart that is installed from rendered manifests cannot create the key itself. Without the key,
+    gates still work, so a failure is only a warning.
+    """
+    try:
+        secret = kubectl.find("secret", DIGEST_SECRET, namespace)
+        if secret is None:
+            secret = _secret(DIGEST_SECRET, {DIGEST_KEY: fresh_bytes(_TOKEN_BYTES).hex().encode()})
+            secret["metadata"]["namespace"] = namespace
+            kubectl.apply([secret])
+            console.print_text(f"Created the Secret {DIGEST_SECRET} in the namespace {namespace}.")
+    except CliError as error:
+        problem = f"each pod will use a digest key of its own: {error.message}"
+        console.print_text(f"warning: {problem}", err=True)
+        return {}
+    return {key: value for key, value in secret.get("data", {}).items() if key == DIGEST_KEY}
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +141,8 @@ class Release:
             READER_SECRET: {accounts.READER: accounts.password_file(accounts.READER)},
             WRITER_SECRET: {accounts.WRITER: accounts.password_file(accounts.WRITER)},
         }
+        if (self.folder / accounts.DIGEST_KEY_FILE).exists():  # otherwise the chart creates a key
+            files[DIGEST_SECRET] = {DIGEST_KEY: accounts.DIGEST_KEY_FILE}
         count = (self.values.get("authorities") or {}).get("count", len(keys.AUTHORITIES))
         for number in range(1, count + 1):
             files[f"epochgate-authority-{number}"] = {

@@ -21,6 +21,7 @@ def write(plan: Plan, platform: Platform) -> None:
     (root / ".gitignore").write_text("".join(f"/{name}/\n" for name in _IGNORED))
     keys.create(root, plan.domain, len(plan.peer_urls))
     accounts.create_passwords(root)
+    accounts.create_digest_key(root)
     roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
     if platform.runs_here:
         roles.append(plan.console(has_logs=set(plan.state_folders) <= set(platform.folders)))
@@ -57,6 +58,7 @@ def describe_files(plan: Plan, platform: Platform) -> list[str]:
         ROUTES_FILE: f"the address of the service, {plan.upstream}",
         CASES_FILE: "tests of the policy and the routes",
         "passwords/, peers/": "passwords, accounts and a configuration for the Redis peers",
+        accounts.DIGEST_KEY_FILE: "the key with which all sidecars hash the names of callers",
         **platform.described,
     }
     if not platform.runs_here:

@@ -123,6 +123,7 @@ def _kustomization(plan: Plan, resources: list[str]) -> str:
         generated(f"redis-{account}", accounts.password_file(account))
         for account in (accounts.READER, accounts.WRITER)
     ]
+    secrets.append(generated("digest-key", accounts.DIGEST_KEY_FILE))
     secrets += [
         generated(role.name, *(f"{kind}.json={file}" for kind, file in role.spec["keys"].items()))
         for role in plan.authorities

@@ -22,7 +22,7 @@ class Role:
         name: Its name among processes, units and containers.
         file: Its configuration file.
         spec: The content of this file.
-        secrets: The files and folders with the keys and the password that only it needs.
+        secrets: The files and folders with the keys and the password that it needs.
     """
 
     kind: str
@@ -108,7 +108,7 @@ class Plan:
             Role(
                 "sidecar", f"sidecar-{name}", f"sidecar-{name}.yaml" if index else "sidecar.yaml",
                 specs.sidecar(name, self.region, peers, self.listen, status),
-                (accounts.password_file(accounts.READER),),
+                (accounts.password_file(accounts.READER), accounts.DIGEST_KEY_FILE),
             )
             for index, name in enumerate(self.services)
         ]  # fmt: skip

@@ -106,6 +106,8 @@ def configure(folder: Path, trust: Trust, peers: Sequence[str], listen: Address 
     if not peers:
         accounts.create_passwords(folder)
         (folder / PEER_FILE).write_text(accounts.server_configuration(folder, domain))
+    if not (folder / SIDECAR_FILE).exists():  # an existing gate keeps the key of its records
+        accounts.create_digest_key(folder)
     sidecar = specs.sidecar("model", "local", readers, inbound, sidecar_status)
     # No load balancer has to notice the end, and Ctrl-C must not wait for streams.
     sidecar["drain"] = {"delay": "0ms", "timeout": "0ms"}

@@ -19,6 +19,29 @@ metadata:
   labels: {{- include "epochgate.labels" "epochgate" | nindent 4 }}
 data:
   objects.json: {{ dict "apiVersion" "v1" "kind" "List" "items" $items | toJson | quote }}
+{{- /*
+All gates hash the names of callers with one key. Without a view of the cluster, the chart makes none,
+because each rendering would replace it. A gate without this key uses one of its own.
+*/}}
+{{- if $cluster.online }}
+{{- $found := lookup "v1" "Secret" .Release.Namespace "epochgate-digest-key" }}
+{{- $key := dig "data" "digest-key" "" $found }}
+{{- if or (not $found) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $found) .Release.Name) }}
+{{- $key = $key | default (randBytes 32 | sha256sum | b64enc) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: epochgate-digest-key
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "epochgate.labels" "epochgate" | nindent 4 }}
+  # The key is needed for as long as the records are, also after a rollback or an uninstallation.
+  annotations: {helm.sh/resource-policy: keep}
+data:
+  digest-key: {{ $key | quote }}
+{{- end }}
+{{- if and $key (hasKey $cluster "credentials") }}{{ $_ := set $cluster.credentials "digest-key" $key }}{{ end }}
+{{- end }}
 {{- range $namespace := .Values.namespaces }}
 {{- if not (has $namespace $cluster.missingNamespaces) }}
 {{- $objects := $policies }}
