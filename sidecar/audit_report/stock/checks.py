@@ -336,10 +336,13 @@ class Audit:
             for kind in ("denied", "observed"):
                 for one in fields.get(f"{kind}_by_reason", ()):
                     stated[f"{kind} {one['code']}"] = one["count"]
-            for key in sorted({*stated, *counted}):
-                if stated.get(key, 0) != counted[key]:
-                    found = f"report.json says {stated.get(key, 0)}, the records {counted[key]}"
-                    say(FAILED, f"{name}, {key}: {found}")
+            differences = [
+                f"{key} is {counted[key]}, not {stated.get(key, 0)}"
+                for key in sorted({*stated, *counted})
+                if stated.get(key, 0) != counted[key]
+            ]
+            if differences:
+                say(FAILED, f"{name}: the records contradict report.json: {'; '.join(differences)}")
         if results[FAILED] == failures:
             numbers = ", ".join(f"{total[key]} {key}" for key in COUNTS[:4])
             say(OK, f"the counts in report.json are those of the records: {numbers}")
