@@ -18,6 +18,7 @@ from sidecar.cli.local_fleet.processes import HOST, Process, epochgate
 from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.cli.local_fleet.web_console import WebConsole
 from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
 
@@ -95,6 +96,9 @@ class Fleet:
             program: Command line of the `epochgate` to run.
         """
         entries = [peer.entry for peer in self.peers]
+        accounts.create_digest_key(self.folder)
+        shared = {"audit": {"digestKeyFile": accounts.DIGEST_KEY_FILE}}
+        changes = configuration.merge(shared, changes or {})
         spec = configuration.sidecar_spec(name, entries, self.timing, changes)
         sidecar = Sidecar(name, self.folder, spec, program)
         self.sidecars.append(sidecar)

@@ -47,7 +47,7 @@ def sidecar(
         "state": {"dir": f"state/sidecar-{service}"},
         "listen": {"inbound": str(inbound), **_status(status, SIDECAR_STATUS)},
         "sync": {"peers": peers},
-        "audit": dict(AUDIT),
+        "audit": {**AUDIT, "digestKeyFile": accounts.DIGEST_KEY_FILE},
     }
 
 
