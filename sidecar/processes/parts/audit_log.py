@@ -178,6 +178,7 @@ def open_audit_log(
     origin: str,
     gate: Gate,
     log: Log,
+    /,
     *,
     state_dir: Path | None = None,
     **start: Json,
