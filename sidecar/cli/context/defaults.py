@@ -124,6 +124,11 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
             replace(_DIGEST_KEY, only_with=("--subject", "--tenant")),
         ),
     ),
+    "audit report": (
+        replace(_AUDIT, option="logs", unless=("--verify",)),
+        *_RECORDS_OF_AUTHORITY,
+        replace(_DIGEST_KEY, only_with=("--subject",)),
+    ),
     "audit digest": (_DIGEST_KEY,),
     "audit prune": (_SIDECAR,),
     "audit lineage": (replace(_AUDIT, option="folders"),),
