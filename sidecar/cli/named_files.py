@@ -141,10 +141,11 @@ class _Inspection:
             self.file("auth.tokenFile", token.path, lambda _: token.load())
         if (tls := config.tls) is not None and self.is_readable("tls.keyFile", tls.key):
             self.file("tls.certFile", tls.cert, lambda _: tls.load())
-        for folder in config.logs:
-            if not (os.access(folder, os.R_OK | os.X_OK) and folder.is_dir()):
-                why = "is no folder that this user can read; the console finds no records there"
-                self._add(self.found.warnings, "logs", f"{folder} {why}")
+        why = "is no folder that this user can read; the console finds no records there"
+        for key, folders in (("logs", config.logs), ("governance", config.governance)):
+            for folder in folders:
+                if not (os.access(folder, os.R_OK | os.X_OK) and folder.is_dir()):
+                    self._add(self.found.warnings, key, f"{folder} {why}")
 
     def folder(self, key: str, path: Path) -> None:
         nearest = next(one for one in (path, *path.parents) if _exists(one))

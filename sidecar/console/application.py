@@ -10,6 +10,7 @@ from sidecar.console.governance import part as governance
 from sidecar.console.health import part as health
 from sidecar.console.lineage import part as lineage
 from sidecar.console.proofs import part as proofs
+from sidecar.console.report import part as report
 from sidecar.console.server import pages, sources
 from sidecar.console.server.access import Access
 from sidecar.console.server.context import Context, Part
@@ -20,7 +21,7 @@ from sidecar.telemetry import status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
 
-PARTS = (health.build, governance.build, lineage.build, proofs.build)
+PARTS = (health.build, governance.build, lineage.build, proofs.build, report.build)
 
 
 class Console:

@@ -177,8 +177,8 @@ EVENTS: Mapping[str, Event] = {
     ),
     CONSOLE: Event(
         ("info", "warning"),
-        "The console has started (`url`), or has refused a request. Refusals are logged once a "
-        "minute for each `reason`.",
+        "The console has started (`url`), has made a report (`result`, `made_by`), or has refused "
+        "a request. Refusals are logged once a minute for each `reason`.",
     ),
     CREDENTIALS_READ: Event(
         _INFO,

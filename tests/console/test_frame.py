@@ -1,6 +1,8 @@
 """What all pages share, in a real browser in front of a real fleet: main.js and lib/."""
 
+import json
 import re
+import zipfile
 from datetime import UTC, datetime
 
 import pytest
@@ -139,8 +141,9 @@ def test_the_keyboard_reaches_the_bar_in_reading_order_and_can_skip_it(page, fle
         return page.evaluate("document.activeElement.id || document.activeElement.textContent")
 
     visit(page, f"{fleet.url}/lineage")
-    order = [press("Tab").split()[0] for _ in range(10)]
-    assert order == ["Skip", "Epochgate", *map(str.title, PAGES), "fleet", "zone", "theme"]
+    order = [press("Tab").split()[0] for _ in range(11)]
+    links = ["Governance", "Health", "Lineage", "Proof", "Report", "Demo"]
+    assert order == ["Skip", "Epochgate", *links, "fleet", "zone", "theme"]
     page.locator(".skip").focus()
     expect(page.locator(".skip")).to_be_in_viewport()
     assert press("Enter") == "main"
@@ -148,6 +151,27 @@ def test_the_keyboard_reaches_the_bar_in_reading_order_and_can_skip_it(page, fle
     expect(page.locator("main :focus")).to_have_count(1)
     page.locator(".top nav a[href=proof]").focus()
     assert press("Enter") == "main"
+
+
+def test_a_visitor_downloads_the_report_of_this_fleet(page, fleet, urls):
+    """It is here, and not in report/, so that it needs no fleet of its own."""
+    visit(page, urls["health"])
+    page.get_by_role("link", name="Report").click()
+    page.get_by_label("From").first.fill("yesterday")
+    page.get_by_role("button", name="Make the report").click()
+    expect(page.get_by_role("alert")).to_contain_text("must be like")
+    resize(page, {"width": 360, "height": 800})
+    assert sideways_overflow(page) == []
+    page.get_by_label("From").first.fill("1h")
+    page.keyboard.press("Enter")
+    with page.expect_download() as download:
+        page.get_by_role("link", name="Download the report").click()
+    with zipfile.ZipFile(download.value.path()) as archive:
+        (folder,) = zipfile.Path(archive).iterdir()
+        report = json.loads((folder / "report.json").read_bytes())
+        assert "Questions and answers" in (folder / "report.html").read_text("utf-8")
+    assert len(report["logs"]["logs"]) == len(fleet.sidecars)
+    assert report["governed"]["epochs"][0]["source"] == "governance log"
 
 
 def says_that_it_lost_its_sources(page):

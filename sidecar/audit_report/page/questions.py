@@ -159,6 +159,8 @@ def _approvers(report: Report) -> Answer:
     if doubtful:
         text += f" The signatures of {_epochs(doubtful)} are not confirmed."
         return Answer("Not provable", "open", text.strip(), 2)
+    if any((one.level, one.section) == ("fault", 2) for one in report.summary.findings):
+        return Answer("In doubt", "fault", f"{text} The records of the authority are faulty.", 2)
     return Answer("", "plain", text, 2)
 
 
@@ -189,8 +191,8 @@ def _person(report: Report) -> Answer:
     text = f"{total.permitted:,} permitted and {total.denied:,} denied."
     text = f"{plural(total.requests, 'request')}: {text}"
     if unproved := sum(not request.is_proved for request in report.subject.requests):
-        return Answer("", "plain", f"{text} {unproved:,} without a valid proof.", 3)
-    return Answer("", "plain", text, 3)
+        text += f" {unproved:,} without a valid proof."
+    return Answer("", "plain", text + " The next page lists them." * bool(total.requests), 3)
 
 
 def _requirements(report: Report) -> Answer | None:

@@ -8,7 +8,7 @@ from sidecar.audit_report.page.markup import Content, Html, element
 from sidecar.audit_report.page.parts import Tone
 
 FINDINGS_MAX = 6  # so that the first page fits on one sheet
-FINDING_MAX = 190  # characters
+FINDING_MAX = 230  # characters
 
 _TERMS = (
     "Epochgate is a *gate* (also called a sidecar) in front of an AI service. It permits or denies "
@@ -16,11 +16,6 @@ _TERMS = (
     "key holders have signed. In *observe mode*, the gate lets through what the rules deny. A "
     "*halt* is a signed order to stop. All times are in UTC."
 )
-_VERDICTS = {
-    "complete": "The logs are complete.",
-    "not complete": "The logs are not complete.",
-    "not provable": "It cannot be proved that the logs are complete.",
-}
 _TONES: dict[str, Tone] = {"fault": "fault", "warning": "warning", "note": "plain"}
 
 
@@ -48,7 +43,7 @@ def render(report: Report) -> Html:
         element(
             "div",
             f"verdict {parts.VERDICT_TONES.get(summary.verdict, 'fault')}",
-            element("strong", None, _VERDICTS[summary.verdict]),
+            element("strong", None, summary.sentences[:1]),
             parts.paragraph(" ".join(words.shortened(one, 300) for one in summary.sentences[1:])),
         ),
         parts.explanation(_TERMS),
@@ -102,11 +97,10 @@ def _table(findings: Sequence[Finding], most: int | None, not_stored: int) -> Co
         return [
             parts.label(finding.level, _TONES[finding.level]),
             words.shortened(finding.text, most or len(finding.text)),
-            finding.at_ms is not None and parts.time(finding.at_ms),
             parts.section_link(finding.section),
         ]
 
-    headings = ("<Level", "Finding", "<Time", "#Section")
+    headings = ("<Level", "Finding", "#Section")
     return parts.table(headings, findings, cells, most=1000, not_stored=not_stored)
 
 

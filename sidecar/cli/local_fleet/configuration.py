@@ -103,6 +103,7 @@ def console_spec(
         "peers": list(peers),
         "authorities": list(authorities),
         "logs": list(logs),
+        "governance": ["authority"],
     }
 
 

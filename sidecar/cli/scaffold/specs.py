@@ -52,9 +52,13 @@ def sidecar(
 
 
 def console(
-    peers: Entries, authorities: Sequence[str], logs: Sequence[str], address: Address
+    peers: Entries,
+    authorities: Sequence[str],
+    logs: Sequence[str],
+    address: Address,
+    governance: Sequence[str] = (),
 ) -> dict[str, Any]:
-    """Return the `spec` of a console, given the URLs of authorities and the folders of logs."""
+    """Return the `spec` of a console; `authorities` are URLs, `logs` and `governance` folders."""
     return {
         "trust": {"file": keys.TRUST_FILE},
         "state": {"dir": "state/console"},
@@ -62,6 +66,7 @@ def console(
         "peers": peers,
         "authorities": list(authorities),
         "logs": list(logs),
+        "governance": list(governance),
     }
 
 

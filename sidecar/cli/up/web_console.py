@@ -55,20 +55,22 @@ def _listen(wanted: Address, service: Address) -> socket.socket:
 
 
 def _configure(folder: Path, address: Address) -> None:
-    """Write the configuration. Of an existing one, only the addresses change."""
+    """Write the configuration. An existing one gets the addresses, and a missing `governance`."""
     audit = read.read_sidecar(folder / SIDECAR_FILE, os.environ, files=False).config.audit.dir
-    public = read.read_authority(folder / AUTHORITY_FILE, os.environ, files=False).config.public
+    authority = read.read_authority(folder / AUTHORITY_FILE, os.environ, files=False).config
     spec = specs.console(
         read_spec(folder / SIDECAR_FILE)["sync"]["peers"],
-        [] if public is None else [local_url(public)],
+        [] if authority.public is None else [local_url(authority.public)],
         [os.path.relpath(audit, folder)],
         address,
+        [os.path.relpath(authority.state_dir, folder)],
     )
     file = folder / FILE
     if file.exists():
         old = read_spec(file)
         spec = configuration.merge(
-            old, {key: spec[key] for key in ("listen", "peers", "authorities")}
+            {"governance": spec["governance"], **old},
+            {key: spec[key] for key in ("listen", "peers", "authorities")},
         )
         if spec == old:
             return

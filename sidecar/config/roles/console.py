@@ -54,11 +54,17 @@ CONSOLE_FIELDS: tuple[Field, ...] = (
         "Folders with audit logs: copies, the folder of a log store, or `audit.dir` of a sidecar. "
         "The console only reads them.",
     ),
+    _list(
+        "governance",
+        Unit.FILE,
+        "For the report: one folder for each authority, either the output of `epochgate "
+        "governance export` or its `state.dir`. The console only reads them, and reads no key.",
+    ),
     Field(
         "state.dir",
         Unit.FILE,
-        "Folder for the search index of the audit logs. Default: the console builds the index "
-        "again at each start.",
+        "Folder for the search index of the audit logs, and for reports while they are made. "
+        "Default: a temporary folder, so the console builds the index again at each start.",
     ),
     Field(
         "listen.public",
@@ -135,6 +141,7 @@ class ConsoleConfig:
     peers: tuple[PeerAddress, ...]
     authorities: tuple[str, ...] = ()
     logs: tuple[Path, ...] = ()
+    governance: tuple[Path, ...] = ()
     state_dir: Path | None = None
     public: Address = DEFAULT_ADDRESS
     hosts: tuple[str, ...] = ()
@@ -155,6 +162,7 @@ def make_config(values: Mapping[str, Any]) -> ConsoleConfig:
         peers=values["peers"],
         authorities=values["authorities"],
         logs=values["logs"],
+        governance=values["governance"],
         state_dir=values["state.dir"],
         public=values["listen.public"],
         hosts=values["listen.hosts"],

@@ -68,7 +68,7 @@ def parse(text: str, now_ms: int) -> Conditions:
     conditions: Conditions = {}
     for word in text.split():
         name, value = _split(word)
-        parsed = _read_time(name, value, now_ms) if name not in _FIELDS else _read(name, value)
+        parsed = read_time(name, value, now_ms) if name not in _FIELDS else _read(name, value)
         if conditions.setdefault(name, parsed) != parsed:
             raise ApiError(400, f"The search has two different values for {name}. Give only one.")
     return conditions
@@ -105,7 +105,12 @@ def _read(name: str, value: str) -> str:
     raise ApiError(400, f'The value of {name} must be {form}, but it is "{value}".')
 
 
-def _read_time(name: str, value: str, now_ms: int) -> int:
+def read_time(name: str, value: str, now_ms: int) -> int:
+    """Return a date in UTC, a time, or a duration before now as ms since 1970.
+
+    Raises:
+        ApiError: The value has none of these forms; the message calls it `name`.
+    """
     try:
         if not _DATE.match(value):
             return max(-SAFE_INTEGER_MAX, now_ms - units.duration(value))

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import os
 import sqlite3
-import sys
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -12,8 +11,8 @@ from typing import TypeVar
 
 import msgspec
 
-import sidecar
-from sidecar.console.lineage import copies, database
+from sidecar.console import child_process
+from sidecar.console.lineage import copies, database, indexer
 from sidecar.console.lineage.copies import Location
 from sidecar.console.lineage.database import DamagedIndexError
 from sidecar.console.lineage.indexer import Settings
@@ -27,13 +26,6 @@ T = TypeVar("T")
 RESTART_S = 0.1
 RETRY_S = 2.0  # after a failure
 OPENING_MAX_S = 5.0  # how long a search waits for an indexer that has just started
-STATUS_MAX_BYTES = 2**20
-# The child imports the same package as this process, whatever its working directory contains.
-_ROOT = str(Path(sidecar.__file__).resolve().parents[1])
-_CODE = (
-    "import sys; sys.path.insert(0, sys.argv[1]); "
-    "from sidecar.console.lineage.indexer import main; sys.exit(main())"
-)
 
 
 class Index:
@@ -82,12 +74,7 @@ class Index:
         folders = [os.fsencode(folder) for folder in self._folders]
         settings = Settings(folders, os.fsencode(self._path), self._is_damaged)
         self._is_damaged = False
-        # In its own session, it does not get the Ctrl-C of a terminal.
-        process = self._process = await asyncio.create_subprocess_exec(
-            sys.executable, "-I" if sys.flags.ignore_environment else "-P", "-c", _CODE, _ROOT,
-            stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, limit=STATUS_MAX_BYTES,
-            start_new_session=True,
-        )  # fmt: skip
+        process = self._process = await child_process.start(indexer.__name__)
         assert process.stdin is not None
         assert process.stdout is not None
         try:

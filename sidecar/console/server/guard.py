@@ -62,7 +62,7 @@ class Guard:
         if is_from_other_site(request):
             self._count(request, "cross_site")
             raise ApiError(403, "The console does not answer requests of other web sites.")
-        is_page = request.path in ("/", *pages.PAGES)
+        is_page = request.path in ("/", pages.REPORT, *pages.PAGES)
         has_token = self._context.config.token_file is not None
         if is_page and has_token and request.method == "POST":
             return await self._sign_in(request)

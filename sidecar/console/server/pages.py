@@ -15,6 +15,7 @@ from sidecar.console.server.answers import ApiError
 from sidecar.console.server.headers import security_headers
 
 PAGES = ("/governance", "/health", "/lineage", "/proof", "/demo")
+REPORT = "/report"  # the server writes this page, in report/form.py
 FORM_S = 10.0  # for a client to send the form
 
 _TYPES = {".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}

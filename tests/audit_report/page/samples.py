@@ -77,7 +77,7 @@ def empty():
     summary = document.Summary(
         period=Period(at(0), at(24)), domain="prod", version="0.3.0", made_by="Carla Mendes",
         made_at_ms=at(30), verdict="not provable", findings=(),
-        sentences=("The verdict.", "No list of instances was given.", "The gates decided nothing."),
+        sentences=("This is the verdict.", "This is its reason.", "These are the requests."),
     )  # fmt: skip
     no_list = logs.Finding("no list", "not provable", None, "No list of instances was given.")
     return document.Report(

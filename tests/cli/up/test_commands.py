@@ -129,6 +129,7 @@ def test_two_gates_that_start_at_once_get_different_ports_for_their_consoles(
         first, second = (web_console.start(folder, NotStartedYet(), Address("", 1)) for _ in "12")
     assert first == f"http://{usual}" != second
     config = read.read_console(folder / web_console.FILE, {}).config
+    assert config.governance == (folder / "state" / "authority-1",)
     assert f"http://{config.public}" == second
     assert config.peers == read.read_sidecar(folder / gate_files.SIDECAR_FILE, {}).config.sync.peers
 

@@ -1,0 +1,112 @@
+"""The page /report. The server writes it, because it shows nothing that a browser could verify."""
+
+import os
+from collections.abc import Mapping
+
+from aiohttp import web
+
+from sidecar.audit_report.page import markup, words
+from sidecar.audit_report.page.markup import Content, Html, element
+from sidecar.console.report.jobs import KEEP_S, Job
+from sidecar.console.server.headers import security_headers
+
+TITLE = "Audit Report"
+FIELDS = {
+    "since": ("From", "such as 2026-12-01 or 30d; empty means from the first record"),
+    "until": ("Until, not including", "such as 2027-01-01; empty means until now"),
+    "subject_digest": (
+        "Only about one person (optional)",
+        "what `epochgate audit digest NAME` prints, not the name",
+    ),
+}
+
+_PAGES = ("governance", "health", "lineage", "proof", "report", "demo")
+_ICON = Html(
+    '<svg class="icon" viewBox="0 0 16 16" aria-hidden="true">'
+    '<path d="M1 1h3v14H1zm11 0h3v14h-3zM6 4h1.5v8H6z"/></svg>'
+)
+_ABOUT = (
+    "The report says whether the audit logs are complete, what governed, what was decided, and who "
+    "stopped what. You get a zip file with report.html and all records that it is based on. Dates "
+    "and times are in UTC."
+)
+_NO_GOVERNANCE = (
+    "This console reads no records of an authority (setting governance). Its reports cannot show "
+    "that no log is missing, or who approved the rules."
+)
+
+
+def asking(
+    values: Mapping[str, str], error: str = "", status: int = 200, *, has_governance: bool
+) -> web.Response:
+    """Return the form with these values, and with the error of an attempt."""
+    fields = (
+        element("label", None, name, element("small", "soft", hint), element("input", {
+            "name": key, "value": values.get(key), "autocomplete": "off", "spellcheck": "false",
+        }))
+        for key, (name, hint) in FIELDS.items()
+    )  # fmt: skip
+    button = element("button", {"name": "make", "value": "1"}, "Make the report")
+    return _page(
+        "Make a report for an auditor.",
+        [
+            element("p", None, _ABOUT),
+            not has_governance and element("p", "soon", _NO_GOVERNANCE),
+            error and element("p", {"class": "bad", "role": "alert"}, element("b", None, error)),
+            element("form", "stack", fields, element("p", None, button)),
+        ],
+        status,
+    )
+
+
+def refusal(why: str, status: int) -> web.Response:
+    """Return the page of a console that makes no reports."""
+    return _page("This console makes no reports.", element("p", {"role": "alert"}, why), status)
+
+
+def progress(job: Job, now_ms: int) -> web.Response:
+    """Return the page that loads itself again until the report is ready, and then offers it."""
+    request = job.request
+    whom = " about one person" * bool(request.subject)
+    what = element("p", "soft", f"The report{whom} covers the time {words.period(request.period)}.")
+    notes = [element("p", "soon", note) for note in job.status.notes]
+    if job.status.state == "running":
+        step = f"{job.status.text} Running for {max(now_ms - request.made_at_ms, 0) // 1000} s."
+        response = _page("The report is being made.", [what, element("p", None, step)])
+        response.headers["Refresh"] = "1"
+        return response
+    assert job.archive is not None
+    size_mb = max(os.fstat(job.archive.fileno()).st_size / 1e6, 0.1)
+    link = {"class": "button", "href": f"api/report?id={job.id}", "download": True}
+    after = (
+        "Unpack the file and open report.html. The folder contains whole audit records, so pass it "
+        f"only to people who may read them. The console keeps it for {KEEP_S // 60} minutes."
+    )
+    return _page("The report is ready.", [
+        what, element("p", None, element("b", None, job.status.text)), notes,
+        element("p", None, element("a", link, f"Download the report (zip, {size_mb:,.1f} MB)")),
+        element("p", None, after),
+        element("p", None, element("a", {"href": "report"}, "Make another report")),
+    ])  # fmt: skip
+
+
+def _page(verdict: str, content: Content, status: int = 200) -> web.Response:
+    head = [
+        element("title", None, f"{TITLE} - Epochgate"),
+        element("link", {"rel": "icon", "href": "static/icon.svg"}),
+        element("link", {"rel": "stylesheet", "href": "static/console.css"}),
+    ]
+    links = (
+        element("a", {"href": name, "aria-current": name == "report" and "page"}, name.title())
+        for name in _PAGES
+    )
+    brand = element("a", {"class": "brand", "href": "health"}, _ICON, "Epochgate")
+    main = element("h1", None, TITLE), element("p", "verdict", verdict), content
+    body = [
+        element("header", "top", brand, element("nav", {"aria-label": "Pages"}, links)),
+        element("main", {"data-page": "report"}, element("section", "blank", main)),
+    ]
+    return web.Response(
+        text=markup.document(head, body), status=status, content_type="text/html",
+        headers=security_headers(has_form=True),
+    )  # fmt: skip
