@@ -4,9 +4,11 @@ import hashlib
 import json
 from pathlib import Path
 
-from sidecar.config.fingerprint import ADDED, CHANGED, digest
+from sidecar.config.fingerprint import ADDED, CHANGED, digest, recorded
 from sidecar.config.keys import SIDECAR_FIELDS
-from sidecar.config.read import read_sidecar
+from sidecar.config.read import Setting, read_sidecar
+from sidecar.core import canonical
+from sidecar.core.log import record
 from tests.config.builders import SIDECAR, write
 
 FIRST_RELEASE = "ddff6aa762b47f392bae61e60f51b645857b28636f6d831afb99b2342e9f28c9"
@@ -65,3 +67,19 @@ def test_passwords_and_the_image_are_left_out(tmp_path: Path) -> None:
     (tmp_path / "password").write_text("two")
     assert of(tmp_path, text) == before != of(tmp_path)
     assert of(tmp_path, text, INTEGRITY__IMAGE_DIGEST="sha256:1") == before
+
+
+def test_the_start_record_names_settings_but_not_the_path_of_a_sink(tmp_path: Path) -> None:
+    """Some receivers take their token as a part of the path."""
+    origins = read_sidecar(write(tmp_path, SIDECAR), {"EPOCHGATE_AUDIT__RETENTION": "72h"}).origins
+    sink = Setting("spec.audit.sinks[0].url", "https://receiver/v1/token", "file")
+    settings = recorded([*origins, sink])["settings"]
+    assert settings["spec.audit.retention"] in ("72h", "3d")
+    assert settings[sink.path].startswith("https://receiver/(path ")
+    assert "token" not in settings[sink.path]
+
+
+def test_any_settings_fit_into_a_record() -> None:
+    fields = recorded(Setting(f"spec.x[{n}]", '\udc80"' * 900, "file") for n in range(200))
+    assert len(canonical.encode(fields)) < record.MAX_BYTES - 2000
+    assert len(fields["settings"]) + fields["settings_left_out"] == 200

@@ -270,3 +270,11 @@ async def test_a_body_that_is_no_json_is_not_needed(adapter):
         assert (await servers.ask(adapter, call)).verdict == "permit"
         read_models(servers.world, partial_halts=PartialHalts(models=frozenset({b"halted"})))
         assert (await servers.ask(adapter, call)).verdict == "EG902"
+
+
+async def test_the_mark_of_a_test_is_recorded_and_changes_no_decision(adapter):
+    mark = ((b"x-epochgate-test", b"bench"),)
+    async with answering() as servers:
+        assert (await servers.ask(adapter, Request(headers=mark))).verdict == "permit"
+        [(_, head, _)] = servers.world.recorder.decisions
+    assert dict(head.annotations)["test-request"] == "bench"

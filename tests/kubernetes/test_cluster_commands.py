@@ -55,6 +55,7 @@ def test_the_cluster_gets_only_the_keys_of_the_authorities(installed, cluster, a
         assert is_stored == file.parent.name.startswith("authority-"), file
     credentials = data(api, "epochgate-credentials", "shop")
     assert credentials["reader"] == (folder / "passwords/reader").read_text()
+    assert credentials["digest-key"] == (folder / "passwords/digest-key").read_text()
     context = yaml.safe_load((folder / ".epochgate/context.yaml").read_text())
     assert context["kubeContext"] == cluster.kubectl("config", "current-context").stdout.strip()
 

@@ -108,7 +108,7 @@ def _payload(sealed: object) -> Detail:
     try:
         raw = envelope.parse(str(sealed).encode(), MAX_BYTES).unverified_payload
         return _table(canonical.parse(raw, MAX_BYTES))
-    except ProtocolError:
+    except (ProtocolError, UnicodeError):
         return {}
 
 

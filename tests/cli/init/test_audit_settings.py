@@ -1,9 +1,10 @@
-"""New deployments limit their audit logs."""
+"""New deployments limit their audit logs, and have one digest key."""
 
 import pytest
 import yaml
 from click.testing import CliRunner
 
+from sidecar.audit.subjects import digest
 from sidecar.cli.main import epochgate
 
 
@@ -17,3 +18,18 @@ def test_the_sidecar_has_a_budget_and_a_retention(tmp_path, monkeypatch, platfor
     assert audit["retention"] == ("72h" if platform == "kubernetes" else "720h")
     if platform == "kubernetes":
         assert any("/readyz?local" in path.read_text() for path in tmp_path.rglob("*.yaml"))
+
+
+@pytest.mark.parametrize(
+    ("platform", "file"),
+    [("local", "sidecar.yaml"), ("systemd", "systemd/install.sh"), ("compose", "compose.yaml"),
+     ("kubernetes", "kustomization.yaml"), ("helm", "README.md")],
+)  # fmt: skip
+def test_the_sidecars_get_one_digest_key(tmp_path, monkeypatch, platform, file):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    assert CliRunner().invoke(epochgate, f"init . --for {platform}").exit_code == 0
+    assert "passwords/digest-key" in (tmp_path / file).read_text()
+    key = bytes.fromhex((tmp_path / "passwords/digest-key").read_text())
+    printed = CliRunner().invoke(epochgate, "audit digest alice").stdout
+    assert printed == f"{digest.make(key, 'subject', 'alice')}\n"

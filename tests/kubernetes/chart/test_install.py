@@ -12,6 +12,7 @@ from tests.kubernetes.chart import monitoring_kinds
 from tests.kubernetes.release import CHART, NAME, NAMESPACE, POD_SECURITY
 
 CREDENTIALS = "epochgate-credentials"
+DIGEST_KEY = "epochgate-digest-key"
 
 
 def upgrade(cluster, values, *flags, check=True):
@@ -76,7 +77,9 @@ def test_the_notes_lead_from_an_empty_cluster_to_a_signed_epoch(
     assert list(steps(notes)) == ["Create", "Sign", "Gate"]
     try:
         cluster.run("sh", "-ec", "\n".join(steps(notes).values()), cwd=folder)
-        assert content(api.get("Secret", CREDENTIALS, "not-yet")).keys() == {"log-store"}
+        key = content(api.get("Secret", DIGEST_KEY, NAMESPACE))
+        assert re.fullmatch("[0-9a-f]{64}", key["digest-key"])
+        assert content(api.get("Secret", CREDENTIALS, "not-yet")).keys() == {"log-store", *key}
         shown = cluster.run(
             "epochgate", "epoch", "show", "--config=authority.yaml", cwd=folder / "trust"
         )
@@ -86,7 +89,7 @@ def test_the_notes_lead_from_an_empty_cluster_to_a_signed_epoch(
         api.patch("Secret", "epochgate-log-store", {"stringData": {"token": "new"}}, NAMESPACE)
         values["services"]["chat"]["port"] = 8081
         assert "cluster credentials" not in upgrade(cluster, values).stdout
-        assert content(api.get("Secret", CREDENTIALS, "not-yet")) == {"log-store": "new"}
+        assert content(api.get("Secret", CREDENTIALS, "not-yet")) == {"log-store": "new", **key}
     finally:
         api.delete("Namespace", "not-yet")
 
@@ -126,6 +129,7 @@ def test_a_trial_is_installed_and_upgraded(cluster, api, release, folder, make_t
     assert content(api.get("Secret", CREDENTIALS, models)) == {
         "reader": (folder / "trust/reader").read_text(),
         "log-store": (folder / "trust/token").read_text(),
+        **content(api.get("Secret", DIGEST_KEY, NAMESPACE)),
     }
     assert content(api.get("Secret", CREDENTIALS, managed)) == {"reader": "own"}
     assert api.get("NetworkPolicy", "epochgate-gated", models)

@@ -4,6 +4,7 @@ import asyncio
 import io
 import json
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -209,3 +210,15 @@ async def test_records_without_cosignatures_are_not_pruned_if_there_are_witnesse
         assert book.pruner is not None
         assert book.pruner._signed_size() == signed
         book.journal.close()
+
+
+@pytest.mark.parametrize(("content", "is_own"), [(None, True), ("", True), ("ab" * 32, False)])
+def test_a_pod_starts_with_or_without_the_shared_digest_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, content: str | None, *, is_own: bool
+) -> None:
+    monkeypatch.setattr(audit_log, "POD_DIGEST_KEY", tmp_path / "digest-key")
+    if content is not None:
+        audit_log.POD_DIGEST_KEY.write_text(content)
+    keys = audit_log.load_keys(SimpleNamespace(state_dir=tmp_path, audit=Audit(tmp_path)))
+    assert (keys.has_own_digest_key, keys.digest_key != b"\xab" * 32) == (is_own, is_own)
+    assert (keys.digest_problem is not None) == (content == "")
