@@ -97,6 +97,7 @@ spec:
             - {name: config, mountPath: /etc/epochgate/config, readOnly: true}
             - {name: trust, mountPath: /etc/epochgate/trust, readOnly: true}
             - {name: redis, mountPath: /etc/epochgate/redis, readOnly: true}
+            - {name: digest-key, mountPath: /etc/epochgate/credentials, readOnly: true}
             - {name: parent, mountPath: /etc/epochgate/parent, readOnly: true}
             - {name: state, mountPath: /var/lib/epochgate}
       containers:
@@ -130,6 +131,9 @@ spec:
           configMap: {name: epochgate-trust}
         - name: redis
           secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
+        # For policies that record callers or tenants: see docs/personal-data.md.
+        - name: digest-key
+          secret: {secretName: epochgate-digest-key, defaultMode: 0440, optional: true}
         # Only for policies with `parent`: see docs/parent-decisions.md.
         - name: parent
           secret: {secretName: epochgate-parent, defaultMode: 0440, optional: true}
