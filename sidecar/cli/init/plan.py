@@ -119,7 +119,8 @@ class Plan:
         urls = [f"http://{role.spec['listen']['public']}" for role in self.authorities]
         logs = [f"{self.sidecars[0].spec['state']['dir']}/audit"]
         address = Address(HOST, self.port(DEFAULT_ADDRESS.port))
-        spec = specs.console(peers, urls, logs if has_logs else [], address)
+        states = [role.spec["state"]["dir"] for role in self.authorities if has_logs]
+        spec = specs.console(peers, urls, logs if has_logs else [], address, states)
         secrets = (accounts.password_file(accounts.READER),)
         return Role("console", "console", "console.yaml", spec, secrets)
 
