@@ -67,6 +67,11 @@ _ADVICE = {
     Condition.KEY_EXPIRED: "extend the key with `epochgate trust renew --keys 30d`, or rotate it",
     Condition.GOVERNANCE_RETIRED: "put a key that the trust document lists into the file "
     "spec.keys.log",
+    Condition.INSTANCES_UNWRITTEN: "beats go on, but nobody can prove that the audit logs of this "
+    "time are complete; check the free space and the permissions of spec.state.dir. Old files in "
+    "its folder `instances` can be removed after `epochgate governance export`",
+    Condition.INSTANCES_SURPLUS: "`epochgate governance instances` names them; look for pods that "
+    "restart with new keys, and change the password of the account `reader` if you know none",
 }
 
 

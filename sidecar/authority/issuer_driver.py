@@ -238,6 +238,12 @@ class IssuerDriver:
         return self._issuer.state.epoch
 
     @property
+    def envelopes(self) -> list[bytes]:
+        """The trust documents and the orders in the state."""
+        state = self._issuer.state
+        return [*state.documents.values(), *(order.raw for order in state.halts.orders)]
+
+    @property
     def content_store(self) -> ContentStore:
         """The epochs that were read, and the objects that they name."""
         return self._issuer.content_store

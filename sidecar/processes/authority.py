@@ -21,6 +21,8 @@ from sidecar.authority import (
 )
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
+from sidecar.authority.evidence import download
+from sidecar.authority.instances.keeper import PEER_TIMEOUT_MS
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.authority.signing import peer_objects
@@ -31,6 +33,7 @@ from sidecar.config.sections import AuthorityConfig
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
+from sidecar.processes.governance.evidence import EvidenceKeeper
 from sidecar.processes.governance.keeper import GovernanceKeeper
 from sidecar.processes.parts.authority_witness import open_witness
 from sidecar.processes.parts.network import open_peers
@@ -110,9 +113,14 @@ async def _serve(
         clock.now,
     )
     archive = _open_archive(config, driver, log)
+    log_key = next((file for file in files if file.role is Role.LOG), None)
+    peers = tuple(open_peers(config.peers, PEER_TIMEOUT_MS).values())
+    evidence = EvidenceKeeper(config.state_dir, driver, peers, log_key, log)
     shutdown = finish_start(log)
+    status = _status_app(driver, expiries, shutdown)
+    status.router.add_routes([download.route(config.state_dir)])
     async with AsyncExitStack() as ports, asyncio.TaskGroup() as tasks:
-        runner = await listen(_status_app(driver, expiries, shutdown), config.status, log)
+        runner = await listen(status, config.status, log)
         ports.push_async_callback(runner.cleanup)
         if config.public is not None:
             runner = await listen(public_port.build(routes), config.public, log, "public")
@@ -127,6 +135,7 @@ async def _serve(
                 expiries.run(),
                 condition_log.run(),
                 archive.run(),
+                evidence.run(),
                 clock_check.watch(driver, clocks, config.beat.interval_ms, clock.now),
             )
         ]
@@ -136,8 +145,8 @@ async def _serve(
         for job in jobs:
             job.cancel()
         await asyncio.wait(jobs)
-        if governance_log is not None:
-            await governance_log.finish()
+        last_writes = [] if governance_log is None else [governance_log.finish()]
+        await asyncio.gather(*last_writes, evidence.finish())
 
 
 def _open_archive(config: AuthorityConfig, driver: IssuerDriver, log: Log) -> ArchiveKeeper:

@@ -10,7 +10,6 @@ has only the four places above. Nothing is verified here except digests. All met
 """
 
 import re
-import shutil
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import cached_property
@@ -29,6 +28,7 @@ SIGNED = "signed"
 BLOBS = "blobs"
 HISTORY = "history"
 KEPT = "kept"
+FILE_MAX_BYTES = 128 * 1024 * 1024  # twice the size of a segment
 ENVELOPE_MAX_BYTES = 4 * epoch.MAX_BYTES
 
 _CHECKPOINT = "checkpoint"
@@ -106,18 +106,27 @@ class GovernanceFolder:
             OSError: a file cannot be read or written.
         """
         to.mkdir(parents=True, exist_ok=True)
-        # The logs come first, so that the copy has the envelopes of all that they name.
-        for log in self.logs():
-            files = (*log.glob("log.vkey"), *log.glob("*.jsonl"), *log.glob("tile/**/*"))
-            self._copy_files([log / _CHECKPOINT, *files], to)
-        # The newest comes first, so that each list is as new as the digest that names it.
-        self._copy_files(reversed(self.instance_lists()), to)
-        for raw in self.envelopes():
-            if (sha256 := payload_digest(raw)) is not None:
-                _write_longest(envelope_path(to, sha256), raw)
+        for name, content in self.public_files():
+            _write(to / name, content)
         for sha256 in self._blob_files if blobs is None else blobs:
-            if (content := self.blob(sha256)) is not None:
-                _write_longest(to / BLOBS / sha256, content)
+            if (blob := self.blob(sha256)) is not None:
+                _write(to / BLOBS / sha256, blob)
+
+    def public_files(self) -> Iterator[tuple[str, bytes]]:
+        """Yield the name and content of each file of an export, except the blobs.
+
+        The order suits a running authority: a file is read after the one that names it.
+        """
+        for log in self.logs():
+            yield from self._read_files([log / _CHECKPOINT, log / "log.vkey"])
+            yield from self._read_files(sorted((*log.glob("*.jsonl"), *log.glob("tile/**/*"))))
+        yield from self._read_files(reversed(self.instance_lists()))
+        sizes: dict[str, int] = {}
+        for raw in self.envelopes():
+            # Of two envelopes with the same signed bytes, the longer one has more signatures.
+            if (sha256 := payload_digest(raw)) is not None and len(raw) > sizes.get(sha256, 0):
+                sizes[sha256] = len(raw)
+                yield str(envelope_path(Path(), sha256)), raw
 
     @cached_property
     def _blob_files(self) -> dict[str, list[Path]]:
@@ -127,14 +136,13 @@ class GovernanceFolder:
                 found.setdefault(match[1], []).append(file)
         return found
 
-    def _copy_files(self, files: Iterable[Path], to: Path) -> None:
+    def _read_files(self, files: Iterable[Path]) -> Iterator[tuple[str, bytes]]:
         inside = self.path.resolve()
         for file in files:
-            # A link could lead to a key.
-            if file.is_file() and file.resolve() == inside / file.relative_to(self.path):
-                target = to / file.relative_to(self.path)
-                target.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(file, target)
+            name = file.relative_to(self.path)
+            is_link = file.resolve() != inside / name  # a link could lead to a key
+            if not is_link and (content := _read(file, FILE_MAX_BYTES)) is not None:
+                yield str(name), content
 
 
 def _read(file: Path, max_bytes: int) -> bytes | None:
@@ -144,8 +152,6 @@ def _read(file: Path, max_bytes: int) -> bytes | None:
         return None
 
 
-def _write_longest(file: Path, content: bytes) -> None:
-    # Of two envelopes with the same signed bytes, the longer one has more signatures.
-    if not file.exists() or file.stat().st_size < len(content):
-        file.parent.mkdir(exist_ok=True)
-        file.write_bytes(content)
+def _write(file: Path, content: bytes) -> None:
+    file.parent.mkdir(parents=True, exist_ok=True)
+    file.write_bytes(content)

@@ -26,11 +26,11 @@ from sidecar.core.reason import ProtocolError, Reason
 PAYLOAD_TYPE = "application/vnd.epochgate.instances.v1+json"
 TYPE = "urn:epochgate:instances:v1"
 FOLDER = "instances"
-MAX_BYTES = 48 * 1024 * 1024  # more than the limits in `tracker.py` let a list grow to
+MAX_BYTES = 32 * 1024 * 1024  # more than the limits in `tracker.py` let a list grow to
 FILE_MAX_BYTES = MAX_BYTES * envelope.OVERHEAD
 DAY_MS = 86_400_000
-WRITE_PERIOD_MS = 3_000  # a long list is written less often, but at least once in:
-WRITE_PERIOD_MAX_MS = 60_000
+WRITE_PERIOD_MS = 3_000
+WRITE_PERIOD_MAX_MS = 60_000  # a long list is written less often
 
 Day = Annotated[str, msgspec.Meta(pattern=r"\A[0-9]{4}-[0-9]{2}-[0-9]{2}\Z")]
 
@@ -141,11 +141,10 @@ def find(folder: Path) -> list[Path]:
     return sorted(path for path in folder.glob("*.json") if is_day(path.stem))
 
 
-def sign(body: DayList, key: signer.Signer) -> tuple[bytes, str]:
-    """Return the envelope of a list, and the digest of its signed bytes."""
+def sign(body: DayList, key: signer.Signer) -> bytes:
+    """Return the envelope of a list."""
     # Equal to `canonical.dump`, which takes many times as long for thousands of instances.
-    payload = _ENCODER.encode(body)
-    return signer.sign(PAYLOAD_TYPE, payload, key), canonical.digest(payload)
+    return signer.sign(PAYLOAD_TYPE, _ENCODER.encode(body), key)
 
 
 def read(path: Path, domain: str, keys: Mapping[KeyId, PublicKey]) -> tuple[DayList, str]:

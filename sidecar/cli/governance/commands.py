@@ -6,8 +6,12 @@ from pathlib import Path
 from typing import Any
 
 import click
+import msgspec
 
 from sidecar.cli.governance import log_source, peer_logs, verification
+from sidecar.cli.governance.export import export
+from sidecar.cli.governance.instances import instances
+from sidecar.cli.governance.named_objects import NamedObjects
 from sidecar.cli.governance.recover import recover
 from sidecar.cli.governance.verification import BEAT, LogCheck, LogKeys, Sighting
 from sidecar.cli.governance.witness_check import ask_witnesses
@@ -20,11 +24,12 @@ from sidecar.cli.output.console import USAGE, CliError, print_json, table
 from sidecar.core.issuer import governance as governed
 from sidecar.core.log import note
 from sidecar.core.log.record import StateChangeRecord
+from sidecar.core.objects.signers import NamedKey
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
 
 DEFAULT_URL = "http://127.0.0.1:17013"
-SHOWN = 16  # characters of a digest or key id in a table
+SHOWN = 16  # characters of a digest in a table
 
 EXAMPLE = """\b
 Example:
@@ -35,13 +40,16 @@ Example:
 
 @click.group(epilog=EXAMPLE)
 def governance() -> None:
-    """Verify and show the public log of an authority.
+    """Verify, show and export the records of an authority.
 
     An authority with a log key keeps a log of all trust documents, epochs, halts and clears. The
-    log also contains conflicts between signed objects.
+    log also contains conflicts between signed objects. Beside the log, the authority keeps a signed
+    list of the instances that have reported to it.
     """
 
 
+governance.add_command(export)
+governance.add_command(instances)
 governance.add_command(recover)
 
 
@@ -72,23 +80,28 @@ def _source_options(command: Callable[..., None]) -> Callable[..., None]:
 def log(context: click.Context, /, output: str, **options: Any) -> None:  # noqa: ANN401
     """Verify the log of an authority and list its entries.
 
-    The oldest entry comes first. Exit status 80: the log is not valid, and no entries are listed.
-    81: the log is not signed with a log key of the trust document.
+    The oldest entry comes first. SIGNED BY has the keys whose signatures the authority verified,
+    and SAYS IT IS the name that was typed with an order. For ENFORCEMENT, the command needs the
+    epochs and policies, from --config or from a state folder or export in --dir.
+
+    Exit status 80: the log is not valid, and no entries are listed. 81: the log is not signed with
+    a log key of the trust document.
     """
     check = _check_log(**options)
     if check.status:
         console.print_text(f"{check.result}: {check.problem}; nothing is listed", err=True)
         context.exit(check.status)
+    entries = _governance_entries(check)
+    named = _find_objects(entries, options["folders"], options["trust_file"], options["config"])
     if output == "json":
-        print_json(
-            {
-                "log": _log_json(check),
-                "entries": [_entry_json(entry) for entry in _governance_entries(check)],
-            }
-        )
+        shown = [_entry_json(entry, named) for entry in entries]
+        print_json({"log": _log_json(check), "entries": shown})
         return
-    headers = ("index", "time", "what", "number", "digest", "by", "about")
-    table(headers, [_row(entry) for entry in _governance_entries(check)])
+    headers = (
+        "index", "time", "what", "number", "digest", "enforcement", "signed by", "says it is",
+        "about",
+    )  # fmt: skip
+    table(headers, [_row(entry, named) for entry in entries])
 
 
 @governance.command(epilog=EXAMPLE)
@@ -206,18 +219,47 @@ def _log_json(check: LogCheck) -> dict[str, object] | None:
     return {"origin": head.origin, "size": head.size, "root": head.root, "vkey": str(check.key)}
 
 
-def _entry_json(entry: StateChangeRecord) -> dict[str, object]:
-    return {"index": entry.seq, "ts": entry.ts, "type": entry.type, **entry.detail}
+def _find_objects(
+    entries: Sequence[StateChangeRecord], folders: Sequence[Path], trust_file: Path | None,
+    config: Path | None,
+) -> NamedObjects:  # fmt: skip
+    epochs = [str(entry.detail.get("sha256")) for entry in entries if entry.type == "epoch"]
+    if config is None:
+        assert trust_file is not None, "the log was verified with it"
+        return NamedObjects(load_trust(trust_file), folders)
+    target = PeerOptions(trust_file, config, ()).resolve()
+    named = NamedObjects(target.trust, folders)
+    versions = [entry.detail.get("number") for entry in entries if entry.type == "trust"]
+    newest = max((one for one in versions if isinstance(one, int)), default=0)
+    target.run(lambda peers: named.read_peers(peers, epochs, newest))
+    return named
 
 
-def _row(entry: StateChangeRecord) -> list[object]:
+def _signers(entry: StateChangeRecord, named: NamedObjects) -> list[NamedKey]:
+    key_ids = entry.detail.get("by") or ()
+    assert isinstance(key_ids, list | tuple), "the log is verified, so an authority wrote the entry"
+    return [named.key(str(key_id), entry.ts) for key_id in key_ids]
+
+
+def _enforcement(entry: StateChangeRecord, named: NamedObjects) -> str | None:
+    return named.enforcement(str(entry.detail.get("sha256"))) if entry.type == "epoch" else None
+
+
+def _entry_json(entry: StateChangeRecord, named: NamedObjects) -> dict[str, object]:
+    return {
+        "index": entry.seq, "ts": entry.ts, "type": entry.type, **entry.detail,
+        "signed_by": msgspec.to_builtins(_signers(entry, named)),
+        "enforcement": _enforcement(entry, named),
+    }  # fmt: skip
+
+
+def _row(entry: StateChangeRecord, named: NamedObjects) -> list[object]:
     detail = entry.detail
-    signers = detail.get("by") or ()
-    assert isinstance(signers, list | tuple), "the log is verified, so an authority wrote the entry"
     return [
         entry.seq, format_time(entry.ts), entry.type, detail.get("number"),
         " ".join(str(part)[:SHOWN] for part in _digests(detail.get("sha256"))),
-        " ".join(str(key)[:SHOWN] for key in signers) or None, _describe_entry(detail) or None,
+        _enforcement(entry, named), ", ".join(map(str, _signers(entry, named))) or None,
+        detail.get("requested_by") or None, _describe_entry(detail) or None,
     ]  # fmt: skip
 
 

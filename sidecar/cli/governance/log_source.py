@@ -1,14 +1,17 @@
 """Read the public files of a log from a URL or a folder."""
 
+import functools
 import http.client
 import urllib.error
 from collections.abc import Callable
 from pathlib import Path
 
+from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import tlog_client
+from sidecar.authority.evidence.folder import LOG
 from sidecar.cli.http_client import check_url, open_url
 from sidecar.cli.output.console import UNAVAILABLE, CliError
-from sidecar.core.log import note
+from sidecar.core.log import checkpoint, merkle, note, tiles
 from sidecar.core.reason import ProtocolError, Reason
 
 CHECKPOINT = "checkpoint"
@@ -18,11 +21,14 @@ TIMEOUT_S = 10
 def folder_source(folder: Path) -> tlog_client.Fetch:
     """Return a function that reads files of the log from a folder.
 
-    The folder may also be the state folder of an authority, or `governance` in it.
+    The folder may also be the state folder of an authority or an export, or `governance` in them.
     """
     below = (folder / name for name in ("tiles", "governance/tiles"))
     if not (folder / "tile").is_dir():
         folder = next((one for one in below if one.is_dir()), folder)
+    journal = next((one for one in (folder, folder / LOG) if any(one.glob("*.jsonl"))), None)
+    if journal is not None:
+        return _journal_source(journal)
 
     def fetch(path: str) -> bytes:
         try:
@@ -31,6 +37,29 @@ def folder_source(folder: Path) -> tlog_client.Fetch:
         except (FileNotFoundError, NotADirectoryError):
             hint = "use the folder STATE/governance/tiles of an authority, or a copy of it"
             raise _missing_file_error(path, f"{folder}: has no file {path}; {hint}") from None
+
+    return fetch
+
+
+def _journal_source(journal: Path) -> tlog_client.Fetch:
+    """Return a function that makes the public files of a log from its journal."""
+
+    @functools.cache
+    def files(size: int) -> dict[str, bytes]:
+        tiler, made = tiles.Tiler(), dict[str, bytes]()
+        for line in segments.first_lines(journal, 0, size):
+            made.update(tiler.append(line, merkle.leaf_hash(line)))
+        return made | dict(tiler.partial_files())
+
+    raw = checkpoints.read_raw(journal)
+
+    def fetch(path: str) -> bytes:
+        found = raw
+        if raw is not None and path != CHECKPOINT:
+            found = files(checkpoint.parse(note.unverified_text(raw)).size).get(path)
+        if found is None:
+            raise _missing_file_error(path, f"{journal}: has records, but no checkpoint")
+        return found
 
     return fetch
 

@@ -73,6 +73,8 @@ class Condition(Enum):
     GOVERNANCE_RESTORED = "governance-restored"  # missing records were fetched from the peers
     GOVERNANCE_FORKED = "governance-forked"  # the log key has signed two histories
     GOVERNANCE_RETIRED = "governance-retired"  # its key has no longer the role log
+    INSTANCES_UNWRITTEN = "instances-unwritten"  # the list of instances can't be written
+    INSTANCES_SURPLUS = "instances-surplus"  # more instances have reported than the list takes
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,6 +103,14 @@ class FleetTree:
         ]
 
 
+@dataclass(frozen=True, slots=True)
+class FleetRead:
+    """One update: the number of peers that replied, and up to when it has seen all instances."""
+
+    replies: int
+    until_ms: int
+
+
 class Fleet:
     """The sidecars that report.
 
@@ -114,10 +122,12 @@ class Fleet:
     Attributes:
         verified: Number of reports verified since the start.
         delay_ms: How long a new report can be on the peers before an update adds it.
+        last_read: The latest update, or None.
     """
 
     def __init__(self, domain: str, keep_ms: int, new_max: int | None = None) -> None:
         self._domain = domain
+        self.keep_ms = keep_ms
         self._keep_ns = keep_ms * NS_PER_MS
         self._silent_ns = self._keep_ns // KEEP_TTLS
         self._members: dict[KeyId, Member] = {}
@@ -127,7 +137,9 @@ class Fleet:
         self._turn = 0
         self._new_max = new_max
         self._updated_at: BootNs | None = None
+        self._refused: dict[str, None] = {}  # names that the full fleet could not take
         self.verified = self.delay_ms = 0
+        self.last_read: FleetRead | None = None
 
     @property
     def members(self) -> list[Member]:
@@ -144,10 +156,16 @@ class Fleet:
         self._seen = seen
         self._turn += share
         self._drop(now.boot)
+        updates = max(1, math.ceil(max(map(len, replies), default=0) / max(1, share)))
         if self._updated_at is not None:
-            updates = max(1, math.ceil(max(map(len, replies), default=0) / share))
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
         self._updated_at = now.boot
+        self.last_read = FleetRead(len(replies), now.wall - (self.delay_ms if updates > 1 else 0))
+
+    def take_refused(self) -> tuple[str, ...]:
+        """Return the names of new instances that the full fleet has refused since the last call."""
+        names, self._refused = tuple(self._refused), {}
+        return names
 
     def take_unlisted(self) -> tuple[str, ...]:
         """Return the names dropped since the last call. Their reports can be removed from peers."""
@@ -222,6 +240,8 @@ class Fleet:
             ):
                 return True
         if new.key_id not in self._members and len(self._members) >= INSTANCES_MAX:
+            if len(self._refused) < INSTANCES_MAX:
+                self._refused[new.name] = None
             return True
         if previous is not None and previous.name != new.name:
             self._unlisted[previous.name] = None

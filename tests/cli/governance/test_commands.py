@@ -95,9 +95,9 @@ def test_entries_are_listed_oldest_first_with_controls_escaped(made: Path) -> No
     done = call(made, "log", "--dir", made / "tiles")
     assert done.exit_code == 0, done.output
     head, first, *rest = done.stdout.splitlines()
-    assert head.split() == ["INDEX", "TIME", "WHAT", "NUMBER", "DIGEST", "BY", "ABOUT"]
+    assert " ".join(head.split()[4:]) == "DIGEST ENFORCEMENT SIGNED BY SAYS IT IS ABOUT"
     assert first.split()[0] == "1"
-    assert first.split()[2:6] == ["epoch", "0", "0" * 16, "k" * 16]
+    assert first.split()[2:7] == ["epoch", "0", "0" * 16, "unknown", "k" * 16]
     assert "\\x1b[2J" in first
     assert len(rest) == COUNT - 1
 
