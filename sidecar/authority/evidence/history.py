@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from sidecar.authority.evidence import trust_chain
 from sidecar.authority.evidence.folder import payload_digest
@@ -121,7 +121,8 @@ def build(trusted: Trust, records: Iterable[Record], unverified: Iterable[bytes]
     faults, missing = [], []
     if rivals:
         faults.append(f"{len(rivals)} different trust documents have version {rivals[0].version}")
-    for one in (*documents, *epochs, *orders):
+    objects: list[Signed[Any]] = [*documents, *epochs, *orders]
+    for one in objects:
         name = f"{_TITLES[one.kind]} {one.number} ({one.sha256[:16]})"
         if one.raw is None:
             missing.append(f"the governance log names {name}, but no folder has its envelope")

@@ -142,7 +142,8 @@ def _add_from_peers(target: PeerTarget, found: Governance, copy: Path) -> None:
     named, history = NamedObjects(target.trust, [copy]), found.history
     epochs, version = [one.sha256 for one in history.epochs], history.documents[-1].number
     target.run(lambda peers: named.read_peers(peers, epochs, version))
-    wanted = {one.sha256 for one in (*history.documents, *history.epochs) if one.raw is None}
+    wanted = {one.sha256 for one in history.documents if one.raw is None}
+    wanted |= {one.sha256 for one in history.epochs if one.raw is None}
     for raw in sorted(named.envelopes, key=len):  # the longest has the most signatures
         if (sha256 := folder.payload_digest(raw) or "") in wanted:
             _write(folder.envelope_path(copy, sha256), raw)
