@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from sidecar.authority.archive import named_blobs
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import epoch_diff, peer_objects, service_entries
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, CeremonyError, EpochPlan
@@ -21,6 +22,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.core.rules.enforcement import UNKNOWN, Enforcement, of_epoch
 
 DAMAGED = 502  # the status if the peers have other bytes than the digest names
 
@@ -44,6 +46,7 @@ class Archive:
     def __init__(self, peers: Sequence[PeerLike], view: Callable[[], View]) -> None:
         self._peers, self._view = peers, view
         self._epochs: dict[str, StoredEpoch] = {}
+        self._words: dict[str, Enforcement] = {}
         self._earlier_trust: list[Trust] = []
         self._walking = asyncio.Lock()
 
@@ -97,6 +100,15 @@ class Archive:
             if canonical.digest(raw) == sha256:
                 return raw
         raise _damaged(what)
+
+    async def enforcement(self, chain: Sequence[Epoch]) -> dict[str, Enforcement]:
+        """Return digest -> word for some epochs. Their files are read until the word is known."""
+        new = [one for one in chain if self._words.get(one.sha256, UNKNOWN) == UNKNOWN]
+        trust, predicates = self._view().trust, [one.predicate for one in new]
+        blobs = await named_blobs.fetch_named(self._peers, trust, predicates)
+        for one in new:
+            self._words[one.sha256] = await asyncio.to_thread(of_epoch, one.predicate, blobs.get)
+        return {one.sha256: self._words[one.sha256] for one in chain}
 
     async def plans(self, numbers: Sequence[int], service: str) -> list[EpochPlan]:
         """Return the content of two epochs, with the entry of a service or with those that differ.

@@ -18,6 +18,7 @@ from sidecar.explain.policy.effect import combine
 from sidecar.explain.policy.epoch_differences import compare_epochs
 
 EPOCHS_MAX = 200  # in one answer
+PAGE_SIZE = 10  # lines on one page of the history
 EXPIRY_MIN = 4  # entries that are listed although no warning is due
 CHECK_PERIOD_S = 1.0
 
@@ -29,6 +30,7 @@ def build(context: Context) -> Part:
         routes=[
             web.get("/api/governance/objects", governance.objects),
             web.get("/api/governance/epochs", governance.epochs),
+            web.get("/api/governance/enforcement", governance.enforcement),
             web.get("/api/governance/file", governance.file),
             web.get("/api/governance/difference", governance.difference),
             web.get("/api/governance/log", governance.log),
@@ -102,6 +104,17 @@ class _Governance:
                 for one in found
             ]
         })  # fmt: skip
+
+    async def enforcement(self, request: web.Request) -> web.Response:
+        """Return digest -> text for the epochs that the history can list on one of its pages."""
+        newest = self._context.peers.view.epoch
+        page = integer_parameter(request, "page", 1) or 1
+        if newest is None:
+            return json_answer({})
+        async with self._context.work.turn():
+            found = await self._archive.epochs(newest.seq, page * PAGE_SIZE)
+            words = await self._archive.enforcement([one.epoch for one in found])
+        return json_answer({sha256: f"policy reported as {word}" for sha256, word in words.items()})
 
     async def file(self, request: web.Request) -> web.Response:
         sha256 = text_parameter(request, "sha256", "[0-9a-f]{64}", "64 hex digits")

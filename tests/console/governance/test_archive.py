@@ -40,6 +40,14 @@ async def test_epochs_are_listed_downwards_and_read_only_once():
     assert await status_of(archive.epochs(7, 1)) == 404
 
 
+async def test_the_enforcement_of_an_epoch_is_unknown_until_a_peer_has_its_policy():
+    archive, peers, _ = chain_on_two_peers(1)
+    chain = [one.epoch for one in await archive.epochs(1, 1)]
+    assert await archive.enforcement(chain) == {chain[0].sha256: "unknown"}
+    peers[1].values[redis_keys.blob_key(DOMAIN, canonical.digest(POLICY))] = POLICY
+    assert await archive.enforcement(chain) == {chain[0].sha256: "enforced"}
+
+
 async def test_a_lost_epoch_ends_the_list_and_a_replaced_one_is_an_error():
     archive, peers, keys = chain_on_two_peers(4)
     for peer in peers:

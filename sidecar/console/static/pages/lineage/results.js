@@ -19,7 +19,7 @@ export const head = (sentence, ...under) => h("div", { class: "head" }, h("p", {
 
 export function verdict({ decision, reason }) {
   if (decision === "deny") return h("b", { class: "bad" }, `denied ${reason}`);
-  return reason ? `permitted in observe mode (${reason})` : "permitted";
+  return reason ? `let through, only observed (${reason})` : "permitted";
 }
 
 export function ending({ decision, title, outcome, status, dur_us: us, end_reason: reason }) {

@@ -53,7 +53,8 @@ export async function judge(proof, { files = [], served, isChanged }) {
 function sentence({ record, problem }, { key, epoch, trust }, broken) {
   if (broken) return FAILURES[broken.id] ?? `The ${broken.id} does not verify.`;
   if (problem) return `Add the ${MISSING[problem.id] ?? "matching trust document"} to verify this proof.`;
-  const subject = `This ${{ permit: "permit", deny: "denial" }[record.decision] ?? "record"}`;
+  const permit = record.reason ? "request, let through and only observed," : "permit";
+  const subject = `This ${{ permit, deny: "denial" }[record.decision] ?? "record"}`;
   if (key.state !== "verified") return `${subject} verifies with the key that this server reports.`;
   const isGoverned = epoch?.state === "verified" && trust.state === "verified";
   return `${subject} is in the log unchanged${isGoverned ? ", and is based on a signed epoch" : ""}.`;
