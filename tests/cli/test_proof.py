@@ -14,6 +14,7 @@ from sidecar.core.log.merkle import leaf_hash
 from sidecar.core.log.note import NoteKey
 from tests import builders
 from tests.audit.journals import BOOT, KEY, make_journal, make_pruned
+from tests.audit_report.builders import Pod
 
 ID = f"{BOOT}-3"
 
@@ -131,9 +132,9 @@ def test_an_unprovable_record_is_one_error(folder: Path, which: str, code: int, 
 
 
 def test_an_index_is_ambiguous_with_several_journals(folder: Path, tmp_path: Path) -> None:
-    for name in ("worker-0", "worker-1"):
-        make_journal(tmp_path / name, 3, 3)
-    done = call("get", tmp_path, "1")
+    for number in range(2):
+        Pod(tmp_path, part=f"worker-{number}").write(tmp_path / "pod" / f"worker-{number}")
+    done = call("get", tmp_path / "pod", "1")
     assert done.exit_code == 2
     assert "several journals; use the folder of one (worker-0, worker-1)" in done.stderr
 

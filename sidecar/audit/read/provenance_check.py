@@ -149,7 +149,7 @@ def _check_epoch(
     opened = epoch.parse(payload)
     _check_domain("the epoch", opened.predicate.domain, pinned)
     _check_same("the epoch", (named.seq, named.sha), (opened.seq, opened.sha256))
-    findings.checked.append(f"epoch {opened.seq} is the one in the record; signed by {signed_by}")
+    findings.checked.append(f"epoch {opened.seq} is signed by {signed_by}; the record names it")
     own, owner = opened.predicate, ""
     if own.services is not UNSET:
         service = service_of(record.inst)
@@ -171,7 +171,7 @@ def _check_routes(text: str, own: epoch.Predicate | None, findings: Findings) ->
     if canonical.digest(text.encode()) != own.routes.sha256:
         detail = "the route table in this file is not the one that the epoch names"
         raise ProtocolError(Reason.AUDIT_INCONSISTENT, detail)
-    findings.checked.append("the route table in this file has the digest in the epoch")
+    findings.checked.append("this file contains the route table that the epoch names")
 
 
 def _find_entry(index_sha256: str, service: str, texts: Sequence[str]) -> Entry:

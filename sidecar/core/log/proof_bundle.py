@@ -143,4 +143,4 @@ def _check_policy(bundle: ProofBundle) -> list[str]:
     if canonical.digest(text.encode()) != getattr(bundle.record, "policy_sha", None):
         detail = "the policy in this file is not the one in the record"
         raise ProtocolError(Reason.AUDIT_INCONSISTENT, detail)
-    return ["the policy in this file has the digest in the record"]
+    return ["this file contains the policy that the record names"]

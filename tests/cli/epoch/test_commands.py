@@ -75,7 +75,7 @@ def test_an_epoch_can_be_for_some_tenants_and_only_observe(fleet: Fleet) -> None
         line.split() for line in fleet.run("epoch", "show", *fleet.peers()).stdout.splitlines()
     ]
     assert ["tenants", "acme,", "globex"] in table
-    assert ["enforcement", "observe"] in table
+    assert ["enforcement", "observed"] in [row[:2] for row in table]
 
 
 def test_required_digests_are_in_the_epoch_and_shown(fleet: Fleet) -> None:

@@ -10,6 +10,7 @@ from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from tests import builders
 from tests.cli.fleet import Fleet, make_fleet
+from tests.observed import OBSERVING
 from tests.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
@@ -83,6 +84,24 @@ def test_without_keep_changes_are_printed_with_a_warning_if_less_restrictive(
     )
     assert "--keep keeps what no option says" in done.stderr
     assert done.stdout.index("DIFFERS FROM 1") < done.stdout.index("epoch: 2\n")
+
+
+def test_observe_mode_and_all_that_loosens_in_a_file_cause_a_warning(fleet: Fleet) -> None:
+    assert "observed:" not in fleet.run(*issue(fleet, *both(fleet))).stderr
+    (fleet.folder / "policy.json").write_bytes(OBSERVING)
+    (fleet.folder / "routes.json").write_bytes(builders.routes_bytes(exempt=("/health", "/open")))
+    warnings = fleet.run(*issue(fleet, *both(fleet))).stderr.splitlines()
+    assert warnings[0].startswith("warning: less restrictive than epoch 1: policy, routes")
+    assert warnings[1:3] == [
+        "  policy: mode added: observe", "  routes: exempt target added: /open to model",
+    ]  # fmt: skip
+    assert warnings[3].startswith("warning: observed: a policy has `mode: observe`")
+    listed = fleet.json("epoch", "history", *fleet.peers())
+    assert [one["in_force"] for one in listed] == ["observed", "enforced"]
+    first = fleet.json("epoch", "show", "1", *fleet.peers())
+    assert (first["seq"], len(first["signed_by"]["keys"])) == (1, 2)
+    shown = fleet.run("policy", "show", f"sha256:{POLICY[:8]}", *fleet.peers()).stdout
+    assert "# named by epoch 1\n" in shown
 
 
 def test_policy_and_routes_can_be_given_by_digest(fleet: Fleet) -> None:

@@ -94,8 +94,8 @@ def test_a_proof_holds_its_policy_and_says_that_the_request_was_only_observed(do
     file, verify = proved
     text = run(*verify, "--trust", domain.authority.trust_file)
     assert "let through, only observed: the policy denies" in text
-    assert "the policy in this file has the digest in the record" in text
-    assert "the route table in this file has the digest in the epoch" in text
+    assert "this file contains the policy that the record names" in text
+    assert "this file contains the route table that the epoch names" in text
     assert "not checked  the route table" in run(*verify)
     assert "mode: observe" in run("proof", "inspect", file)
 

@@ -77,7 +77,9 @@ def test_an_export_is_verified_or_read(folder: Path) -> None:
     to = export(folder)
     found = only(to, journals.KEY)
     assert (found.kind, found.result, found.replay.flips.records) == ("export", "verified", COUNT)
-    for one in (only(to), only(to, journals.KEY, verify=False)):  # no key lies beside an export
+    assert only(to).result == "verified"
+    (to / "log.vkey").unlink()  # exports of earlier versions have no key
+    for one in (only(to), only(to, journals.KEY, verify=False)):
         assert (one.result, one.replay.flips.records) == ("not verified", COUNT)
 
 
