@@ -6,8 +6,10 @@ import shutil
 
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.local_fleet.processes import valkey_server
+from sidecar.cli.manifests.loader import load_policy
 from sidecar.cli.scaffold import policies, specs
 from sidecar.config.traffic import Address
+from sidecar.core import canonical
 from tests.paths import ROOT
 from tests.walkthroughs.terminal import Terminal
 
@@ -93,6 +95,7 @@ class ExampleFleet:
             "RECEIPT": lambda: self._headers["receipt"],
             "HALT_ID|EVIDENCE": self._halt,
             "KEYID": lambda: json.loads((self._folder / "keys/epoch-3.key").read_text())["keyid"],
+            "POLICY_DIGEST": lambda: canonical.digest(load_policy(self._folder / "policy.yaml")),
             "OLD": lambda: "trust.json",
             "NEW": self._next_trust,
             "CODE": lambda: "EG102",
