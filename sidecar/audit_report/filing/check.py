@@ -30,7 +30,8 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """The result of checking a folder.
 
     Attributes:
-        result: `unverifiable` if nothing differs, but no trusted document confirms the keys.
+        result: `unverifiable` if nothing differs but no trusted document confirms the keys, and if
+            the report differs but another version made it.
         summary: Section 0 as the records give it; None if the report could not be made again.
     """
 
@@ -62,12 +63,14 @@ def check(folder: Path, trust_file: Path | None, progress: Progress = no_progres
         return Result(result="failed", differences=tuple(_first(iter(odd), "such files")))
     found = _first(checksums.differences(folder, progress), f"differences from {layout.SUMS}")
     checked = [] if found else [f"all files have the digests in {layout.SUMS}"]
+    is_foreign = False  # whether the differences may be only those between two versions
     try:
         report, governance = build.build(folder, progress)
     except (ReportError, NoGovernanceError, RememberedError, FileNotFoundError) as error:
         found.append(f"the report cannot be made again: {error}")
         return Result(result="failed", differences=tuple(found), checked=tuple(checked))
     if changed := list(_compare_outputs(folder, report, governance)):
+        is_foreign = report.summary.version != __version__ and not found
         found += changed
     else:
         checked.append(f"the records give the same {layout.REPORT_JSON} and {layout.REPORT_HTML}")
@@ -75,6 +78,13 @@ def check(folder: Path, trust_file: Path | None, progress: Progress = no_progres
         trusted = None
     finding, text = _compare_trust(trusted, governance)
     found += [text] * (finding == "failed")
+    if is_foreign and finding != "failed":
+        other = (
+            f"whether the differences are changes: the report says that version "
+            f"{report.summary.version} made it, and this is version {__version__}, which may write "
+            "other words; check it with that version, or as VERIFY.md describes"
+        )
+        return Result(result="unverifiable", differences=tuple(found), unchecked=(other,))
     return Result(
         result="failed" if found else finding, differences=tuple(found),
         checked=(*checked, *[text] * (finding == "verified")),
@@ -125,7 +135,7 @@ def _first(sentences: Iterator[str], what: str) -> list[str]:
 
 
 def _compare_outputs(folder: Path, report: Report, governance: Governance) -> Iterator[str]:
-    made, is_same = set(), True
+    made = set()
     for name, content in outputs.files(report, governance):
         made.add(name)
         try:
@@ -134,18 +144,11 @@ def _compare_outputs(folder: Path, report: Report, governance: Governance) -> It
             yield f"{name} is missing, or much larger than the records give it"
             continue
         if kept != content:
-            is_same = False
             compare = differences.of_json if name == layout.REPORT_JSON else differences.of_text
             yield from _first(compare(name, kept, content), f"differences in {name}")
     for name in checksums.file_names(folder):
         if name.partition("/")[0] in outputs.FOLDERS and name not in made:
             yield f"{name} does not follow from the records of the authorities"
-    if not is_same and report.summary.version != __version__:
-        yield (
-            f"the report says that version {report.summary.version} made it, and this is version "
-            f"{__version__}, which may write other words; check it with that version, or as "
-            "VERIFY.md describes"
-        )
 
 
 def _not_repeated(report: Report) -> Iterator[str]:

@@ -84,8 +84,8 @@ def report(  # noqa: PLR0913, one for each option
     Without --governance, a missing log cannot be noticed, so the verdict is at best `not provable`.
 
     Exit status 80: the evidence is not complete. 81: it cannot be proved to be complete. The report
-    is written in both cases. With --verify, 80 means that something differs, and 81 that nothing
-    differs, but no trust document from outside FOLDER confirms the keys.
+    is written in both cases. With --verify, 80 means that something differs, and 81 that no trust
+    document from outside FOLDER confirms the keys, or that another version made the report.
     """
     context = click.get_current_context()
     if verified_folder is not None:
@@ -194,6 +194,8 @@ def _verify(folder: Path, trust_file: Path | None, output: str) -> int:
         "unverifiable": "the report agrees with its records, but nothing confirms their keys",
         "failed": "the folder is not as the report was written",
     }[found.result]
+    if found.result == "unverifiable" and found.differences:
+        what = "another version made the report, and this version writes a different one"
     console.print_text(f"{found.result}: {folder}: {what}")
     for difference in found.differences:
         console.print_findings(difference, (), ())

@@ -113,3 +113,11 @@ def test_a_removed_entry_of_a_list_is_named_without_all_later_ones():
         "a: the length of the list is 3, but the records give 4",
         "a: [1] is 3, but the records give 2",
     ]
+
+
+def test_other_words_of_another_version_are_not_called_a_change(original, folder, wrong):
+    replace_in(folder / "request.json", b'"version": "', b'"version": "1')
+    assert "request.json was changed" in wrong()
+    write_sums_again(folder)
+    result = check.check(folder, original.authority.trust_file)
+    assert (result.result, "summary.version" in result.differences[0]) == ("unverifiable", True)
