@@ -147,6 +147,19 @@ def audit(count: int, records: int, out: Path, form: str) -> None:
     _show(bench.run(count, records, out), form)
 
 
+@main.command(
+    "audit-report", epilog="\b\nExample:\n  python -m benchmarks audit-report --records 50000"
+)
+@click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
+@click.option("--records", type=click.IntRange(100), default=1_000_000, show_default=True)
+@_options
+def audit_report(count: int, records: int, out: Path, form: str) -> None:
+    """Measure the time and the memory that a report for an auditor takes."""
+    from benchmarks import audit_report as bench  # noqa: PLC0415 (imported when used)
+
+    _show(bench.run(count, records, out), form)
+
+
 @main.command(epilog="\b\nExample:\n  python -m benchmarks simulate --rounds 5 -o json")
 @click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
 @click.option("--scenarios", type=click.IntRange(1), default=SCENARIOS, show_default=True)

@@ -96,7 +96,7 @@ def save(benchmark: str, folder: Path, rounds: Sequence[Round], **more: object) 
 
 def newest(benchmark: str, folder: Path = RESULTS) -> dict[str, Any] | None:
     """Return the latest result of a benchmark, evaluated, or None if there is none."""
-    paths = sorted(folder.glob(f"{benchmark}-*.json"))
+    paths = sorted(folder.glob(f"{benchmark}-[0-9]*.json"))  # `audit` is not `audit-report`
     return evaluate(json.loads(paths[-1].read_text())) if paths else None
 
 

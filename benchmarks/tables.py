@@ -276,6 +276,7 @@ SECTIONS: dict[str, Callable[[Document], str]] = {
     "simulate": simulate,
     "fleetbeat": fleetbeat,
     "audit": audit,
+    "audit-report": audit,
     "halts": halts,
     "console": console,
     **dict.fromkeys(COLUMNS, workload),
