@@ -107,6 +107,7 @@ def test_a_new_epoch_appears_with_its_rules_its_difference_and_its_bytes(page, f
     expect(difference.locator("tbody tr")).to_have_text([re.compile("rule models.*loosens")])
     entry = page.locator(".story li", has_text="list the models")
     expect(entry).to_contain_text(re.compile(f"2 of 3 epoch keys.*{VERIFIED}.*log record"))
+    expect(entry).to_contain_text("policy reported as enforced")
 
     page.get_by_label("from epoch", exact=False).first.fill(str(number))
     page.get_by_label("to epoch").fill(str(before))
@@ -312,7 +313,7 @@ def test_hidden_text_is_in_no_answer_and_its_objects_are_only_reported(page, fle
         expect(page.locator("#halts .mark")).to_have_text(REPORTED)
         expect(page.locator(".story li").first).to_contain_text("log record")
         texts = [one.text() for one in answers]
-    assert len({one.url.partition("?")[0] for one in answers}) == 5
+    assert len({one.url.partition("?")[0] for one in answers}) == 6
     for text in texts:
         raws = [base64.b64decode(raw).decode() for raw in re.findall('"bytes":"([^"]+)', text)]
         payloads = [json.loads(raw).get("payload", "") for raw in raws]

@@ -109,7 +109,8 @@ export const REPORT = {
 
 export const BUNDLE = {
   _type: "urn:epochgate:proof:v1", record: STRING, proof: STRING,
-  "grounds?": { beat: maybe(STRING), epoch: maybe(STRING), trust: [STRING], "services?": [STRING] },
+  "grounds?": { beat: maybe(STRING), epoch: maybe(STRING), trust: [STRING], "services?": [STRING],
+    "policy?": STRING, "routes?": STRING },
 };
 
 const ANY = maybe(STRING), INTEGER = maybe(Number.isInteger);

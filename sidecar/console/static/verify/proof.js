@@ -4,7 +4,7 @@ import { digestOf, fromHex, limitSize, need, toBase64 } from "./bytes.js";
 import { BUNDLE, RECORD, load } from "./formats.js";
 import { savedJson, savedText, strip } from "./json.js";
 import { checkLogSignature, climb, findCosignatures, parseCheckpoint, parseKey, parsePath } from "./log.js";
-import { provenanceSteps } from "./provenance.js";
+import { needFile, provenanceSteps } from "./provenance.js";
 import { whyNotVerifiable } from "./signatures.js";
 import { openTrust, roleKeys } from "./trust.js";
 
@@ -76,7 +76,7 @@ export async function verifyProof(file, { logKeys = [], witnesses = [], trust, r
   answer.raw = record ?? bundle?.record;
   if (answer.raw != null) answer.record = await read("record", () => load(answer.raw, RECORD, 60000));
 
-  if (!answer.problem) await checkLog(check, answer, { keys, policy, path, checkpoint, receipt });
+  if (!answer.problem) await checkLog(check, answer, { keys, policy, path, checkpoint, receipt, bundle });
   const isDecision = answer.record?.type === "decision";
   if (isDecision && given) {
     for (const [id, step] of Object.entries(provenanceSteps(answer.record, bundle.grounds, given))) {
@@ -97,7 +97,7 @@ export async function verifyProof(file, { logKeys = [], witnesses = [], trust, r
   return { ...answer, links: [...links.values()].filter(isShown) };
 }
 
-async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint, receipt }) {
+async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint, receipt, bundle }) {
   const { origin, size } = checkpoint;
   const key = keys.findLast(({ name }) => name === origin);
   const leaf = record && (await digestOf([0], raw));
@@ -112,13 +112,14 @@ async function checkLog(check, { record, raw }, { keys, policy, path, checkpoint
     await checkLogSignature(checkpoint, key);
     return "The key of the log has signed this size and root.";
   });
-  await check("record", (values) => {
+  await check("record", async (values) => {
     values.index = `${path.index}`;
     if (!record) return NO_RECORD;
     need(BigInt(record.seq) === path.index, "EG701", `The proof is not for record ${record.seq}.`);
     const hasOwnId = record.type !== "decision" || record.decision_id === `${record.boot}-${record.seq}`;
     need(hasOwnId, "EG701", "The decision ID does not match the boot ID and the index.");
     need([origin, origin.split("/").pop()].includes(record.inst), "EG701", "The record names another instance.");
+    await needFile(bundle.grounds?.policy, record.policy_sha, "policy in the file");
     return "The record is canonical, and its number matches its position.";
   });
   await check("tree", async (values) => {

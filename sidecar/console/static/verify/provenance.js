@@ -1,10 +1,11 @@
-// What a decision was based on (audit/read/provenance_check.py). Each step fills in one link of proof.js.
+// What a decision was based on (audit/read/provenance_check.py).
 
-import { need } from "./bytes.js";
+import { digestOf, need } from "./bytes.js";
 import { countInChain, epochEnvelope, openBeat, openEntry, readEpoch } from "./objects.js";
 import { openTrust, parseTrust } from "./trust.js";
 
 const needSame = (isSame, what) => need(isSame, "EG706", `The ${what} is not the one that the record names.`);
+export const needFile = async (text, sha, what) => needSame(text == null || await digestOf(text) === sha, what);
 const isNamed = (named, seq, sha256) => named.seq === seq && named.sha === sha256;
 
 /** Returns the steps in their order. A step returns a sentence, or `{unchecked: sentence}`. */
@@ -34,16 +35,18 @@ export function provenanceSteps(record, grounds, given) {
     },
     async policy(values) {
       if (!epoch) return { unchecked: "The epoch is needed for this check." };
-      let { policy } = epoch.body;
+      let own = epoch.body;
       if (epoch.body.services) {
         const service = /^[^\n]*\/([^/]+)-[0-9a-f]{16}(-[^/]+)?$/.exec(record.inst)?.[1];
         const isKnown = grounds.services && service && [...service].length < 60;
         if (!isKnown) return { unchecked: "The file does not lead to the entry of the service." };
-        policy = (await openEntry(epoch.body.services.sha256, grounds.services, service))?.policy ?? policy;
+        own = { ...own, ...await openEntry(own.services.sha256, grounds.services, service) };
         values.service = service;
       }
-      needSame(record.policy_sha === policy.sha256, "policy of the epoch");
-      values.sha256 = policy.sha256;
+      needSame(record.policy_sha === own.policy.sha256, "policy of the epoch");
+      await needFile(grounds.routes, own.routes.sha256, "route table");
+      values.sha256 = own.policy.sha256;
+      values.files = grounds.policy && [grounds.policy, " ", grounds.routes];
       return "The record names the policy of this epoch.";
     },
     async beat(values) {

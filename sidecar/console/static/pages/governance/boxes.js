@@ -63,7 +63,7 @@ const policyParts = ({ rules, mode, rollout, variables, validations, annotations
   [clauses("variable", variables), clauses("each permit requires", validations), clauses("records", annotations)]
     .flat().map((line) => p(...line.childNodes)),
   facts(...settings(rest), last),
-  rollout && [warning(`The others use ${rollout.otherwise.name}:`), policyParts(rollout.otherwise)],
+  rollout && [warning(`The others use ${rollout.otherwise.name}:`), policyParts(rollout.otherwise, null, enforcement)],
 ];
 
 export const fileBoxes = (epoch, policy, routes, profile) => [

@@ -20,13 +20,13 @@ function describe({ sha256: signed, body: { seq, version, halt_id, scope, clears
 const line = (at, symbol, title, reason, ...notes) => h("li", null, icon(symbol), div(h("b", null, title), " ",
   quote(reason), h("p", { class: "under small" }, time(at), notes.map((note) => note && soft(note)))));
 
-export function historyBox({ epochs, orders, documents }, log, query, problem) {
+export function historyBox({ epochs, orders, documents }, log, query, problem, words) {
   const records = new Map(log.records.map((one) => [one.sha256, one]));
   const lines = [...epochs, ...orders, ...documents].filter((one) => one.by !== "failed").map((one) => {
     const [[symbol, title, note], record] = [describe(one), records.get(one.sha256)];
     records.delete(one.sha256);
     return [one.body.issued_at, symbol, title, one.body.reason, note, signedBy(one), markOf(one),
-      record && `reported as log record ${record.index}`];
+      words[one.sha256], record && `reported as log record ${record.index}`];
   });
   for (const { kind, number, at_ms, text, reason } of records.values()) {
     const isUnread = kind === "epoch" && !problem && number < epochs.at(-1)?.body.seq;

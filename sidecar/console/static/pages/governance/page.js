@@ -98,6 +98,7 @@ async function drawRest(state, news, epoch, log) {
   if (from && until) return compare({ from, to: until, service });
   const query = { service, epoch: chosen, page: Math.max(1, parseInt(page) || 1) };
   const problem = await loadEpochs(state, epochs[0]?.body.seq - query.page * PAGE_SIZE).catch(asValue);
+  const words = await getJson("governance/enforcement", { page: query.page }).catch(asValue);
   return h("div", { class: "cols" },
     h("div", { class: "w7 stack" }, left,
       left[1] && epoch.body.seq > 1 && await compare({ from: epoch.body.seq - 1, to: epoch.body.seq, service })),
@@ -105,7 +106,7 @@ async function drawRest(state, news, epoch, log) {
       part("What expires next", mark("reported"), news.expiry.map((one) =>
         h("p", { class: one.status !== "ok" && "soon" },
           h("b", null, one.summary), h("br"), soft(time(one.not_after_ms), ". ", one.text)))),
-      keysBox(trust, [trust, epochs[0], beat, ...state.halts]), historyBox(state, log, query, problem)));
+      keysBox(trust, [trust, epochs[0], beat, ...state.halts]), historyBox(state, log, query, problem, words)));
 }
 
 export function mount(root, signal) {

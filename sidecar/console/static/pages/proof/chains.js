@@ -32,7 +32,7 @@ const LINKS = {
     "Signed by": nameSigners(v), Signed: [time(v.body.issued_at), `, for ${duration(v.body.ttl_ms)}`],
   }],
   epoch: (v) => [["Epoch ", v.body?.seq], { "Signed by": v.role && nameSigners(v), Digest: digest(v.sha256) }],
-  policy: (v) => ["Policy", { Service: v.service, Digest: digest(v.sha256) }],
+  policy: (v) => ["Policy", { Service: v.service, Digest: digest(v.sha256), Files: v.files }],
   trust: (v) => [["Trust document ", v.chain?.[0].body.version], { Fingerprint: digest(v.chain?.[0].sha256) }],
 };
 
@@ -54,10 +54,11 @@ export const chains = ({ links }) => CHAINS.map(([title, ids]) => {
 export function recordPart({ record, raw, at, links: { tree, checkpoint, key }, broken }, reasons, actions) {
   const isSigned = tree.state === "verified" && checkpoint.state === "verified";
   return part("The record", mark(isSigned ? markOf(key) : broken ? "failed" : "unchecked"), record && known({
-    Type: h("b", null, { permit: "permitted request", deny: "denied request" }[record.decision] ?? record.type),
+    Type: h("b", null, { permit: record.reason ? "let through, only observed" : "permitted request",
+      deny: "denied request" }[record.decision] ?? record.type),
     Reason: record.reason && [reasons?.[record.reason], ` (${record.reason})`],
     Request: record.decision && h("code", null, record.method, " ", record.path),
-    Rule: record.rule,
+    Model: record.annotations?.["requested-model"], Rule: record.rule,
     Time: [time(record.ts), " ", onPaper(new Date(record.ts).toJSON())],
     Instance: record.inst,
     ID: record.decision_id && hash(record.decision_id, 40),
