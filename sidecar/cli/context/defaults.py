@@ -139,8 +139,13 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
     ),
     "policy replay": (
         replace(_AUDIT, option="--audit", unless=("--access-log",)),
-        replace(_AUTHORITY, only_with=("--for",)),
+        replace(_AUTHORITY, only_with=("--for", "--as-signed")),
         replace(_TRUST, only_with=("--peer",)),
+    ),
+    "policy show": _PEERS,
+    **dict.fromkeys(
+        ("proof get", "audit prove"),
+        (replace(_AUTHORITY, only_with=("--with-policy",)), replace(_TRUST, only_with=("--peer",))),
     ),
     **dict.fromkeys(("governance log", "governance verify"), _GOVERNANCE),
     **dict.fromkeys(("governance export", "governance recover"), _PEERS),
