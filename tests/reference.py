@@ -102,7 +102,7 @@ RECORD_FIELDS = {
     "subject_h": "Digest that replaces the name of the caller, if the policy sets `audit.subject`.",
     "tenant_h": "Digest that replaces the name of the tenant, if the policy sets `audit.tenant`.",
     "headers": "Request headers that the policy lists.",
-    "annotations": "Named values that the policy computes (`auditAnnotations`).",
+    "annotations": "Named values that the policy computes (`auditAnnotations`) or the gate adds.",
     "req_h": "Reserved for a future version.",
     "resp_h": "Reserved for a future version.",
     "status": "HTTP status that the client received; 0 if it received none.",
