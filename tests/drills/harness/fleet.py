@@ -17,7 +17,7 @@ from sidecar.cli.context import folder as context
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.local_fleet.fleet import COMMAND_S, MODELS, POLICY
 from sidecar.cli.local_fleet.processes import HOST, Process
-from sidecar.cli.scaffold import specs
+from sidecar.cli.scaffold import accounts, specs
 from tests.drills.harness.members import Member, Peer, Starter
 from tests.walkthroughs.terminal import free_port_range
 
@@ -127,6 +127,7 @@ class Fleet:
         """Configure a sidecar of this service, and do not start it."""
         twins = sum(sidecar.spec["service"] == service for sidecar in self.sidecars)
         name = f"sidecar-{service}" + f"-{twins + 1}" * bool(twins)
+        accounts.create_digest_key(self.folder)
         spec = specs.sidecar(
             service, "eu", self._peer_entries(), self.free_address(), next(self._ports)
         )
