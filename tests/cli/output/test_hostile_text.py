@@ -87,6 +87,7 @@ ROWS = {
                        "routes.json", "--insecure-no-verify"],
                       ["--audit", "audit.", "--candidate", "policy.json"],
                       ["--audit", "audit.", "--insecure-no-verify"]],
+    "policy show": [[TEXT, *PEERS], ["sha256:0000", *PEERS]],
     "policy schema": [[TEXT]],
     "audit verify": [["audit."], ["good-audit."], ["several-audits."]],
     "audit query": [["audit."], ["audit.", "--reason", TEXT]],
