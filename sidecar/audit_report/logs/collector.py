@@ -71,7 +71,9 @@ class Collector:
     ) -> None:
         self._period = period
         self._listing = Listing(governance, period) if governance and governance.trust else None
-        self._has_lists = self._listing is not None and bool(self._listing.covered)
+        covered = () if self._listing is None else self._listing.covered
+        self._has_lists = bool(covered)
+        self._span_starts = [span.first_ms for span in covered]
         self._listed = {} if self._listing is None else self._listing.logs
         self._keys = {key.name: key for key in keys}
         self._remembered: dict[str, list[Remembered]] = {}
@@ -112,7 +114,7 @@ class Collector:
         """
         listed = self._listed.get(log.name)
         known = [*(listed.heads if listed else ()), *self._remembered.get(log.name, ())]
-        reader = LogReader(log, self.key_of(log)[0], known, self._period)
+        reader = LogReader(log, self.key_of(log)[0], known, self._period, self._span_starts)
         self._readers[log.name] = reader
         if log.is_counted:
             reader.read(None if begin_reading is None else begin_reading(), after_fault, progress)
@@ -128,7 +130,7 @@ class Collector:
         end_ms, general = period.until_ms, [list_findings.NO_GOVERNANCE]
         if listing is not None:
             newest_ms = max((reader.last.ts for reader in counted if reader.last), default=None)
-            general = list(list_findings.findings(listing, period, newest_ms))
+            general = list(list_findings.findings(listing, period, counted, newest_ms))
             if end_ms is None and (end_ms := list_findings.find_end(listing, counted)) is not None:
                 general += [list_findings.later_records(end_ms)] * ((newest_ms or 0) > end_ms)
         rows = [self._given_row(reader, end_ms) for reader in readers]

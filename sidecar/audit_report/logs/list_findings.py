@@ -4,14 +4,14 @@ A running fleet is always a little ahead of its list. If the period has no end, 
 therefore about the time up to the last moment at which the list knows each running log.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 
 from sidecar.audit_report.logs.listing import Listing
 from sidecar.audit_report.logs.log_findings import option_time
 from sidecar.audit_report.logs.log_reader import LogReader
 from sidecar.audit_report.logs.section import Finding, Span
 from sidecar.audit_report.period import Period
-from sidecar.audit_report.wording import time_text
+from sidecar.audit_report.wording import counted, time_text
 from sidecar.authority.instances.day_list import WRITE_PERIOD_MAX_MS
 
 # By how much the list of a running fleet can be older than the logs that are read after it.
@@ -26,7 +26,8 @@ NO_GOVERNANCE = Finding(
 NO_LIST = Finding(
     "no list", "not provable", None,
     "The governance folder contains no valid list of instances for the period, so a missing log "
-    "would not be noticed. Authorities before version 0.3.0 did not record this list.",
+    "would not be noticed. An authority writes it a few seconds after its start; versions before "
+    "0.3.0 did not record it.",
 )  # fmt: skip
 
 
@@ -47,12 +48,15 @@ def find_end(listing: Listing, readers: Iterable[LogReader]) -> int | None:
     return min(time_ms for time_ms in times if time_ms >= end_ms - RUNNING_MS)
 
 
-def findings(listing: Listing, period: Period, newest_ms: int | None) -> Iterator[Finding]:
+def findings(
+    listing: Listing, period: Period, readers: Sequence[LogReader], newest_ms: int | None
+) -> Iterator[Finding]:
     """Yield the findings about the lists themselves.
 
     Args:
         listing: What the lists say.
         period: The period that was asked for.
+        readers: The logs of the domain, read with the starts of the covered times as marks.
         newest_ms: Time of the newest record of the period in any log, or None.
     """
     for fault in listing.faults:
@@ -61,9 +65,13 @@ def findings(listing: Listing, period: Period, newest_ms: int | None) -> Iterato
     if not listing.covered:
         yield NO_LIST if listing.has_folders else NO_GOVERNANCE
         return
-    for gap in _gaps(listing.covered):
+    issuers = {issuer for reader in readers for issuer in reader.issuers}
+    for index, gap in enumerate(_gaps(listing.covered)):
         if gap.first_ms < gap.last_ms and period.overlaps(gap.first_ms + 1, gap.last_ms - 1):
-            yield _gap_finding(gap, listing, period)
+            permit_ms = max((reader.last_permits.get(index, 0) for reader in readers), default=0)
+            has_permit = permit_ms > gap.first_ms + listing.lease_max_ms
+            has_other = has_permit or len(issuers) > len(listing.authorities)
+            yield _gap_finding(gap, listing, period, has_other=has_other)
     end_ms = listing.covered[-1].last_ms
     if period.until_ms is not None:
         is_short = period.until_ms > end_ms
@@ -96,18 +104,28 @@ def _gaps(covered: Iterable[Span]) -> Iterator[Span]:
         end_ms = span.last_ms
 
 
-def _gap_finding(gap: Span, listing: Listing, period: Period) -> Finding:
+def _gap_finding(gap: Span, listing: Listing, period: Period, *, has_other: bool) -> Finding:
+    """Return what an uncovered time means.
+
+    A trust document usually has keys for a second authority, which need not exist. It is taken to
+    exist if the logs show beats that the given authorities cannot have signed (`has_other`).
+    """
     first_ms = max(gap.first_ms, period.since_ms or -1)
     last_ms = gap.last_ms if period.until_ms is None else min(gap.last_ms, period.until_ms)
     when = f"before {time_text(last_ms)}"
     if first_ms >= 0:
         when = f"from {time_text(first_ms)} to {time_text(last_ms)}"
-    if listing.was_stopped(first_ms, last_ms):
+    absent = listing.count_absent_keys(first_ms, last_ms)
+    if absent is not None and not (absent and has_other) and listing.was_stopped(first_ms, last_ms):
         text = (
-            f"The governance log shows that no authority ran {when}, so no sidecar got a new "
-            "lease. An instance that ran only then may be in no list, and can only have denied "
-            "requests."
+            f"The authority did not run {when}, as its governance log shows. A sidecar that ran "
+            "only then may be in no list, but without beats it can only have denied requests."
         )
+        if absent:
+            text += (
+                f" The trust document has {counted(absent, 'other log key')}, but no permit points "
+                "to another authority. If there is one, add its governance folder."
+            )
         return Finding("not covered", "complete", None, text)
     text = (
         f"No list of instances covers the time {when}, so a log of that time can be missing. Add "

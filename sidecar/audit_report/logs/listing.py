@@ -47,6 +47,8 @@ class Listing:
     """The lists of instances of a domain.
 
     Attributes:
+        authorities: The log keys whose governance log is there from its start, as in an origin.
+        lease_max_ms: For how long a sidecar can permit requests after the last beat.
         logs: The listed logs by their origin, also those of other times than the period.
         covered: The times in which an authority read the reports, in order.
         faults: Why the lists of the period cannot be relied on, one sentence each.
@@ -59,6 +61,13 @@ class Listing:
         lists = governance.instances
         self._runs = list(self._find_runs())
         self.domain = governance.trust.domain
+        self.authorities = tuple({
+            governance_log.key_name(log.key.name)
+            for log in governance.logs
+            if log.key and log.records and governance_log.generation(log.key.name) == 1
+        })  # fmt: skip
+        limits = [document.body.limits for document in governance.history.chain]
+        self.lease_max_ms = max(one.ttl_max_ms + one.skew_max_ms for one in limits)
         self.has_folders = bool(governance.folders)
         self.logs = _by_origin(lists.entries)
         self.covered = tuple(Span(span.since_ms, span.until_ms) for span in lists.covered)
@@ -75,8 +84,8 @@ class Listing:
         }
 
     def was_stopped(self, first_ms: int, last_ms: int) -> bool:
-        """Return whether the governance logs show that no authority ran in an uncovered time."""
-        if self._governance.faults or not self._has_all_authorities(first_ms, last_ms):
+        """Return whether the governance logs show that their authorities did not run in a gap."""
+        if self._governance.faults:
             return False
         for start_ms, stop_ms in self._runs:
             if start_ms >= last_ms or stop_ms <= first_ms:
@@ -101,22 +110,25 @@ class Listing:
             if start_ms is not None:
                 yield start_ms, _NEVER
 
-    def _has_all_authorities(self, first_ms: int, last_ms: int) -> bool:
-        """Return whether the folders have the first log of each log key of that time."""
-        governance, chain = self._governance, self._governance.history.chain
+    def count_absent_keys(self, first_ms: int, last_ms: int) -> int | None:
+        """Return how many log keys of a time have no governance log in the folders.
+
+        Returns:
+            None if the folders have no log of a trust document of that time, or lack the document.
+        """
+        chain = self._governance.history.chain
         if chain[0].version > 1 and first_ms < chain[0].body.issued_at:
-            return False
-        keys = {
-            governance_log.key_name(log.key.name)
-            for log in governance.logs
-            if log.key and log.records and governance_log.generation(log.key.name) == 1
-        }
+            return None
+        absent: set[str] = set()
         ends = [*(document.body.issued_at for document in chain[1:]), _NEVER]
-        return all(
-            all(key.startswith(tuple(keys)) for key in document.keys[Role.LOG])
-            for document, end_ms in zip(chain, ends, strict=True)
-            if document.body.issued_at < last_ms and first_ms < end_ms
-        )
+        for document, end_ms in zip(chain, ends, strict=True):
+            if document.body.issued_at < last_ms and first_ms < end_ms:
+                keys = document.keys[Role.LOG]
+                others = [key for key in keys if not key.startswith(self.authorities)]
+                if len(others) == len(keys):
+                    return None
+                absent.update(others)
+        return len(absent)
 
 
 def _by_origin(entries: Sequence[ListedInstance]) -> dict[str, ListedLog]:

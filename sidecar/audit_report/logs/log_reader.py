@@ -3,6 +3,7 @@
 Each copy is read once. The memory does not grow with the number of records.
 """
 
+from bisect import bisect
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -48,6 +49,7 @@ class LogReader:
         key: The key that must have signed its checkpoints, or None if none is known.
         remembered: What the log is going to be compared with.
         period: The records of this period are counted.
+        marks: Times in ascending order, for `last_permits`.
 
     Attributes:
         reports: The result for each copy, in the order of `log.copies`.
@@ -56,11 +58,18 @@ class LogReader:
         beyond: The record that follows `last` and is later than the period, or None.
         first_unsigned: The first record that the checkpoint of the longest copy does not cover.
         cosigned: The unverified checkpoint with cosignatures beside the longest copy, or None.
+        issuers: The keys of the beats that the permits rest on.
+        last_permits: Index of a mark -> time of the last permit between the previous mark and it.
         pruned_before: Size of a pruned log -> time after all its pruned records.
     """
 
     def __init__(
-        self, log: LogCopies, key: NoteKey | None, remembered: Sequence[Remembered], period: Period
+        self,
+        log: LogCopies,
+        key: NoteKey | None,
+        remembered: Sequence[Remembered],
+        period: Period,
+        marks: Sequence[int] = (),
     ) -> None:
         self.log, self.key, self.remembered = log, key, remembered
         self.reports: list[VerificationReport] = []
@@ -73,6 +82,9 @@ class LogReader:
         self.beyond: Record | None = None
         self.first_unsigned: Record | None = None
         self.cosigned: Remembered | None = None
+        self.issuers: set[str] = set()
+        self.last_permits: dict[int, int] = {}
+        self._marks = marks
         self.records = 0
         self._period = period
         self._since = -1 if period.since_ms is None else period.since_ms
@@ -150,6 +162,10 @@ class LogReader:
     def _count(self, record: Record) -> None:
         if type(record) is StateChangeRecord:
             self._add_state_change(record)
+        elif type(record) is DecisionRecord and record.decision == "permit":
+            self.last_permits[bisect(self._marks, record.ts)] = record.ts
+            if record.beat is not None:
+                self.issuers.add(record.beat.issuer)
         if record.ts >= self._until:
             self.beyond = self.beyond or record
         elif record.ts >= self._since:

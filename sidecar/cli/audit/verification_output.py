@@ -100,7 +100,7 @@ def _folder_lines(
         if not line.startswith(_NEWER_CHECKPOINT):
             yield "not checked", line
         elif is_compared:
-            yield "not checked", f"{_NEWER_CHECKPOINT} than those that it was compared with"
+            yield "not checked", "whether the log had a checkpoint after those that were compared"
         else:
             yield "not checked", f"{line}; use --governance, --remembered or --config"
 

@@ -264,7 +264,7 @@ def test_a_time_in_which_the_authority_was_stopped_is_only_a_remark(fleet):
     restart(fleet, stop=True)
     section = fleet.check(5)
     assert section.verdict == "complete"
-    assert "no authority ran from 2027-01-15 08:12:00 UTC" in section.remarks[0].text
+    assert "did not run from 2027-01-15 08:12:00 UTC" in section.remarks[0].text
 
 
 def test_the_time_after_a_crash_of_the_authority_is_not_provable(fleet):
@@ -280,10 +280,23 @@ def test_the_time_in_which_an_older_authority_kept_no_list_is_not_provable(fleet
     assert "--since 2027-01-15T08:14:00.000Z" in fleet.check().reasons[0].text
 
 
-def test_a_stop_proves_nothing_without_the_folder_of_the_second_authority(fleet):
+@pytest.mark.parametrize(
+    ("minute", "issuers", "expected"),
+    [(12.05, "a", "complete"), (13, "a", "not provable"), (10, "ab", "not provable")],
+)
+def test_a_stop_proves_nothing_if_permits_point_to_another_authority(
+    fleet, minute, issuers, expected
+):
+    """`up` and `trust init` create keys for two authorities, and often only one of them runs."""
     fleet.authority.next_trust(at=2, roles={**builders.ROLES, Role.LOG: (2, 1)})
+    pod = fleet.pods[0] = Pod(fleet.logs, 1)
+    for issuer in issuers:
+        beat = {"issuer": issuer * 64, "seq": 1, "sha": "0" * 64}
+        pod.permit(fleet.epoch, at=int(minute * MINUTE), beat=beat)
+    pod.add("stop", at=40 * MINUTE)
+    pod.write()
     restart(fleet, stop=True)
-    assert reasons(fleet.check(5)) == ["not provable", "not covered"]
+    assert fleet.check(5).verdict == expected
 
 
 def test_a_removed_day_and_a_full_list_are_not_provable(fleet):
