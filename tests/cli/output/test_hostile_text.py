@@ -92,6 +92,7 @@ ROWS = {
     "audit verify": [["audit."], ["good-audit."], ["several-audits."]],
     "audit query": [["audit."], ["audit.", "--reason", TEXT]],
     "audit stats": [["audit."]],
+    "audit digest": [[TEXT, "--digest-key", "type.json"], [TEXT]],
     "audit lineage": [["0123456789abcdef-1", "audit."], [TEXT, "audit."]],
     "audit prune": [["--config", "wrong-sidecar.yaml", "--discard"],
                     ["--config", "sidecar.yaml", "--archive", TEXT]],
