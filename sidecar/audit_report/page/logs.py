@@ -11,10 +11,11 @@ LOGS_MAX = 1000
 DETAILS_MAX = 40  # logs whose key and checkpoint are printed
 
 _TERMS = (
-    "Each running copy of the gate is an *instance*, and writes its own log of numbered *records*. "
-    "It regularly signs a *checkpoint*, a fingerprint of all its records so far, so a record that "
-    "is changed or removed later no longer fits. A *witness* is another party that signs "
-    "checkpoints too. The *authority*, the central service that lets gates open, keeps a signed "
+    "Each running copy of the gate is an *instance*. It runs in a *pod* with the service, and "
+    "writes its own log of numbered *records*. It regularly signs a *checkpoint*, a fingerprint of "
+    "all its records so far, so a record that is changed or removed later no longer fits. A "
+    "*witness* is another party that signs checkpoints too. The *authority* is the central service "
+    "that lets gates open. It records epochs and halts in its *governance log*, and keeps a signed "
     "list of all instances, which shows if a whole log is missing. *Pruned* records were deleted "
     "by the gate, and the log says so."
 )
@@ -36,6 +37,8 @@ def state(log: Log) -> tuple[str, Tone]:
     tone = parts.VERDICT_TONES.get(log.verdict, "fault")
     if not log.is_counted:
         return "not counted", tone
+    if log.verdict == "complete" and log.instance is None:
+        return "intact", tone  # no list of instances says where it must end
     causes = (finding.kind for finding in log.findings if finding.verdict == "not complete")
     return next(causes, log.verdict), tone
 
@@ -127,7 +130,7 @@ def _details(logs: list[tuple[int, Log]]) -> Content:
 def _checkpoint(log: Log) -> Content:
     covers = "No valid checkpoint."
     if log.checkpoint_size is not None:
-        covers = f"The checkpoint covers {words.plural(log.checkpoint_size, 'record')}."
+        covers = f"The checkpoint is for {words.plural(log.checkpoint_size, 'record')}."
     return parts.lines(
         [covers, bool(log.pruned) and f" The first {log.pruned:,} are pruned."],
         log.checkpoint_root and parts.small("Fingerprint: ", parts.code(log.checkpoint_root)),

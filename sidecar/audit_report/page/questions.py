@@ -34,7 +34,7 @@ def answers(report: Report) -> dict[str, Answer]:
         "What was decided about one person?": _person,
         "Which requirements are met?": _requirements,
         "Is personal data stored?": _personal_data,
-        "Can this be checked years from now?": _lasting,
+        "Can this be checked later?": _lasting,
     }
     return {text: answer for text, find in questions.items() if (answer := find(report))}
 
@@ -192,7 +192,7 @@ def _person(report: Report) -> Answer:
     text = f"{plural(total.requests, 'request')}: {text}"
     if unproved := sum(not request.is_proved for request in report.subject.requests):
         text += f" {unproved:,} without a valid proof."
-    return Answer("", "plain", text + " The next page lists them." * bool(total.requests), 3)
+    return Answer("", "plain", text + " They are listed below." * bool(total.requests), 3)
 
 
 def _requirements(report: Report) -> Answer | None:
@@ -206,12 +206,12 @@ def _requirements(report: Report) -> Answer | None:
 
 
 def _personal_data(report: Report) -> Answer:
-    text = "Callers appear as digests, but paths, recorded headers and annotations can name people."
+    text = "Callers appear as fingerprints, but recorded paths and headers can name people."
     if report.subject is not None:
         return Answer("Yes", "plain", "This folder contains the requests of one person.")
-    return Answer("Possibly", "plain", f"{text} Request and response bodies are not recorded.")
+    return Answer("Possibly", "plain", f"{text} Prompts and answers are not recorded.")
 
 
 def _lasting(_report: Report) -> Answer:
-    text = "VERIFY.md in this folder explains how to check the evidence, also without Epochgate."
+    text = "VERIFY.md in this folder says how, also without Epochgate."
     return Answer("Yes", "plain", text)

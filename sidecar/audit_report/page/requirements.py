@@ -11,7 +11,9 @@ _TERMS = (
     "The requirements are those of EG-PROTOCOL-001, the specification of the gate. A requirement "
     "is *held* only if all its checks ran on this installation and passed, and held *in part* if "
     "only some ran. *Not demanded* means that this installation does not switch it on. *Not "
-    "tested* means that nothing here shows it, and *broken* that a check failed."
+    "tested* means that nothing here shows it, and *broken* that a check failed. The *peers* are "
+    "the servers from which the gates read what is signed, and a *quorum* is enough of them. A "
+    "*beat* is the short-lived signed message with which the authority renews the leases."
 )
 _TONES: dict[str, Tone] = {"held": "plain", "broken": "fault"}  # the others leave it open
 

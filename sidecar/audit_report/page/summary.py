@@ -7,8 +7,8 @@ from sidecar.audit_report.page import parts, questions, words
 from sidecar.audit_report.page.markup import Content, Html, element
 from sidecar.audit_report.page.parts import Tone
 
-FINDINGS_MAX = 6  # so that the first page fits on one sheet
-FINDING_MAX = 230  # characters
+FINDINGS_MAX = 7  # so that the first page fits on one sheet
+FINDING_MAX = 190  # characters, which fill two lines
 
 _TERMS = (
     "Epochgate is a *gate* (also called a sidecar) in front of an AI service. It permits or denies "
@@ -29,10 +29,9 @@ def render(report: Report) -> Html:
     """Return the first page."""
     summary = report.summary
     made = (
-        f"Made on {words.time(summary.made_at_ms)} with Epochgate {summary.version} by somebody "
-        "who says it is ",
+        f"Made on {words.time(summary.made_at_ms)} with Epochgate {summary.version} by ",
         parts.quote(words.shortened(summary.made_by, 80)),
-        ".",
+        " (nothing proves this name).",
     )
     return element(
         "section",

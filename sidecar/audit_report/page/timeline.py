@@ -32,7 +32,7 @@ _PATTERNS = Html(
     "</defs></svg>"
 )
 _LEGEND = {
-    "permitted": "permitted requests, or a complete log", "observed": "observe mode",
+    "permitted": "permitted requests, or an intact log", "observed": "observe mode",
     "denied": "denied requests", "stop": "halt or quarantine",
     "fault": "log that is missing, damaged or incomplete", "open": "not provable, or not known",
 }  # fmt: skip
@@ -206,7 +206,12 @@ def _log_rows(axis: _Axis, report: Report, numbers: LogNumbers) -> Iterator[Html
     for log in listed[:LOG_ROWS_MAX]:
         word, tone = logs.state(log)
         result = tone != "plain" and [parts.label(word, tone), " "]
-        name = [numbers.log(log.name), " ", result, parts.small(log.service or log.name)]
+        name = [
+            numbers.log(log.name),
+            " ",
+            result,
+            parts.small(log.service or log.name.rpartition("/")[2]),
+        ]
         yield _log_row(axis, name, [log])
     further: dict[tuple[str, parts.Tone], list[Log]] = {}
     for log in listed[LOG_ROWS_MAX:]:

@@ -50,4 +50,8 @@ def listed(names: Iterable[str], most: int = 3) -> str:
 
 def shortened(text: str, most: int) -> str:
     """Return at most this many characters, with an ellipsis if the text is longer."""
-    return text if len(text) <= most else text[: most - 1].rstrip() + "…"
+    if len(text) <= most:
+        return text
+    start = text[: most - 2]
+    whole_words = start.rpartition(" ")[0]
+    return f"{whole_words if len(whole_words) > most // 2 else start}\xa0…"

@@ -13,10 +13,10 @@ from sidecar.console.server.headers import security_headers
 TITLE = "Audit Report"
 FIELDS = {
     "since": ("From", "such as 2026-12-01 or 30d; empty means from the first record"),
-    "until": ("Until, not including", "such as 2027-01-01; empty means until now"),
+    "until": ("Until, not including", "such as 2027-01-01; empty means to the last record"),
     "subject_digest": (
         "Only about one person (optional)",
-        "what `epochgate audit digest NAME` prints, not the name",
+        "not the name, but the output of: epochgate audit digest NAME",
     ),
 }
 

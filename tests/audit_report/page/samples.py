@@ -36,6 +36,7 @@ def log(number, kind=None, verdict="not complete"):
     found = (logs.Finding(kind, verdict, name(number), f"The log is {kind}."),) if kind else ()
     listed = logs.Log(
         name=name(number), verdict=verdict if kind else "complete", service="chat", version="0.3.0",
+        instance=f"chat-{number}",
         reported=logs.Span(at(number % 7), at(23 - number % 5)), findings=found,
     )  # fmt: skip
     if kind == "missing":

@@ -87,7 +87,7 @@ def test_many_findings_of_one_kind_do_not_push_another_kind_off_the_first_page()
     listed = replace(report.summary, findings=(*many, *report.summary.findings))
     first_page = text_of(summary.render(replace(report, summary=listed)))
     assert "Epoch 2 was only observed." in first_page
-    assert "6 of 14 findings" in first_page
+    assert "7 of 14 findings" in first_page
     assert "No. 8." in text_of(summary.all_findings(listed))
 
 
@@ -106,6 +106,11 @@ def test_the_time_line_draws_spans_at_their_times_and_cuts_them_at_the_period():
     assert bars(report, "observed") == [("0", "10")]
     assert bars(report, "stop") == [("50", "10")]
     assert bars(report, "fault") == [("0", "100"), ("0", "100")]
+
+
+def test_a_log_that_no_list_of_instances_knows_is_not_called_complete():
+    assert logs.state(log(1))[0] == "complete"
+    assert logs.state(replace(log(1), instance=None))[0] == "intact"
 
 
 def test_a_time_that_is_no_date_does_not_prevent_the_page():

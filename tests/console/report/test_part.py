@@ -6,10 +6,12 @@ import json
 import os
 import zipfile
 
+import msgspec
 import pytest
 
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Request
+from sidecar.console import child_process
 from sidecar.console.report import form, jobs, maker, part
 from sidecar.console.report.messages import Status, Task
 from tests.audit_report.builders import Authority, Pod
@@ -33,6 +35,14 @@ def settings(tmp_path):
         "logs": (tmp_path / "logs", tmp_path / "gone"), "governance": (authority.folder,),
         "trust_file": authority.trust_file, "state_dir": tmp_path / "state",
     }  # fmt: skip
+
+
+def task_of(settings):
+    return Task(
+        request=Request(period=Period(), made_by="", made_at_ms=NOW, version=""),
+        logs=[bytes(settings["logs"][0])], governance=[], trust_file=bytes(settings["trust_file"]),
+        scratch=bytes(settings["state_dir"]), archive=-1, name="report",
+    )  # fmt: skip
 
 
 @pytest.fixture
@@ -65,6 +75,14 @@ async def test_the_route_returns_the_folder_of_the_period_as_a_zip(settings):
         1,
     )
     assert list(settings["state_dir"].iterdir()) == []
+
+
+async def test_the_child_ends_and_removes_its_files_when_the_console_has_ended(settings):
+    process = await child_process.start(maker.__name__)
+    process.stdin.write(msgspec.json.encode(task_of(settings)) + b"\n")
+    process.stdin.close()
+    assert (await process.stdout.read(), await process.wait()) == (b"", 0)
+    assert not settings["state_dir"].exists()
 
 
 @pytest.mark.parametrize("word", ["paths", "headers", "reasons"])
@@ -148,11 +166,6 @@ async def test_wrong_input_starts_nothing_and_is_explained(settings, query, expe
 def test_nothing_is_copied_without_room_for_it(settings, monkeypatch, limit, value, expected):
     """A sidecar on the same disk would close its gate."""
     monkeypatch.setattr(maker, limit, value)
-    request = Request(period=Period(), made_by="", made_at_ms=NOW, version="")
-    task = Task(
-        request=request, logs=[bytes(settings["logs"][0])], governance=[], archive=-1, name="r",
-        trust_file=bytes(settings["trust_file"]), scratch=bytes(settings["state_dir"]),
-    )  # fmt: skip
-    status = maker.run(task, print)
+    status = maker.run(task_of(settings), print)
     assert (status.state, expected in status.text) == ("failed", True)
     assert list(settings["state_dir"].iterdir()) == []
