@@ -84,7 +84,8 @@ def write_fleet(folder: Path, records: int) -> tuple[Authority, int]:
             path = f"/v1/files/{requests}" if is_unique else "/v1/chat/completions"
             writers[requests % LOGS].decide(
                 NOW + SPAN_MS * written // records, route=None if is_denied else "api",
-                rule=None if is_denied else "chat", path=path, method="GET" if is_denied else "POST",
+                rule=None if is_denied else "chat", path=path,
+                method="GET" if is_denied else "POST",
                 reason=Reason.POLICY_DENY.code if is_denied else None,
                 subject_h=canonical.digest(b"%d" % draw.randrange(SUBJECTS)),
                 trace_id=f"{draw.getrandbits(128):032x}",

@@ -5,12 +5,14 @@ from itertools import groupby, pairwise
 
 from sidecar.audit_report.changes.section import Kind as ChangeKind
 from sidecar.audit_report.changes.section import Section as Changes
-from sidecar.audit_report.document import Finding, FindingKind, FindingLevel, Report
+from sidecar.audit_report.document import Finding, FindingKind, FindingLevel, Limit, Report
 from sidecar.audit_report.governance import Governance
 from sidecar.audit_report.governed.section import Document, GovernedEpoch
 from sidecar.audit_report.logs.section import Section as Logs
+from sidecar.audit_report.not_proved import DIGEST_KEY_TOPIC
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.stops.stop import Order, Stop
+from sidecar.audit_report.subject.section import Section as Subject
 from sidecar.audit_report.wording import counted, sentence, time_text
 
 DIGEST_DIGITS = 12
@@ -41,6 +43,8 @@ def of_report(report: Report, governance: Governance) -> Iterator[Finding]:
     yield from _policy_changes(report.governed.epochs, report.summary.period)
     yield from _observe_modes(report)
     yield from _of_decisions(report)
+    if report.subject is not None:
+        yield from _of_subject(report.subject, report.not_proved)
     if report.stops is not None:
         yield from map(_of_stop, report.stops.stops)
         for fault in report.stops.faults:
@@ -149,7 +153,20 @@ def _of_decisions(report: Report) -> Iterator[Finding]:
     if late := report.decisions.total.late:
         text = f"The lease expired before {counted(late, 'request')} reached the service."
         yield Finding(kind="late", level="warning", section=3, text=text)
-    for request in () if report.subject is None else report.subject.requests:
+
+
+def _of_subject(subject: Subject, limits: Sequence[Limit]) -> Iterator[Finding]:
+    if subject.without_subject:
+        text = (
+            f"No subject is recorded for {subject.without_subject:,} of the "
+            f"{counted(subject.searched_requests, 'request')} of the period, so the search cannot "
+            "tell whether they are this person's."
+        )
+        yield Finding(kind="evidence", level="warning", section=3, text=text)
+    for limit in limits:
+        if limit.topic == DIGEST_KEY_TOPIC:
+            yield Finding(kind="evidence", level="warning", section=6, text=limit.text)
+    for request in subject.requests:
         if not request.is_proved:
             text = f"The request {request.decision_id} is not proved: {request.problem}."
             yield Finding(kind="evidence", level="warning", section=3, text=text)

@@ -14,6 +14,7 @@ Verified = Mapping[str, Sequence[VerificationReport]]  # name of a log -> result
 
 NAMED_LOGS_MAX = 20  # for one limit; its text says how many there are
 SENTENCES_MAX = 20  # about one topic
+DIGEST_KEY_TOPIC = "The digest key"
 
 ALWAYS = (
     Limit(

@@ -44,7 +44,7 @@ def shared(setup: Setup) -> Setup:
 
 
 def has_settings(setup: Setup) -> bool:
-    """Return whether the values of the settings are known. Version 0.2 records only a digest."""
+    """Return whether the values of the settings are known, as they are from version 0.3.0."""
     return any(name.startswith(_SETTING) for name in setup)
 
 

@@ -157,6 +157,6 @@ def _not_repeated(report: Report) -> Iterator[str]:
     if report.subject is not None:
         requests = counted(len(report.subject.requests), "request")
         yield (
-            f"section 1, the verdict on the logs, and that the person has only these {requests}: "
-            f"the logs are not in the folder, so this is taken from {layout.SEARCH}"
+            f"section 1, the verdict on the logs, and that they contain exactly {requests} of the "
+            f"person: the logs are not in the folder, so this is taken from {layout.SEARCH}"
         )

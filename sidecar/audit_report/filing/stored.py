@@ -5,7 +5,7 @@ from typing import TypeVar
 
 import msgspec
 
-from sidecar import file_kind, saved_text
+from sidecar import escape, file_kind, saved_text
 from sidecar.audit.format import log_folders
 from sidecar.audit_report import governance
 from sidecar.audit_report.filing import layout
@@ -50,7 +50,8 @@ def read_json(file: Path, kind: type[T]) -> T:
 
 def json_bytes(value: object) -> bytes:
     """Return a value as a JSON file of a report contains it."""
-    return msgspec.json.format(msgspec.json.encode(value), indent=1) + b"\n"
+    text = msgspec.json.format(msgspec.json.encode(value), indent=1).decode()
+    return f"{escape.json_document(text)}\n".encode()
 
 
 def read_trust(file: Path) -> Trust:

@@ -150,11 +150,12 @@ def _check_keys(
     if not result.unchecked:
         return []
     text = (
-        "It is not known whether these logs were written with the key of the digest, because no "
+        "It is not known whether some logs were written with the key of the digest, because no "
         "key ID was recorded by their version or given with the digest. With another key, the "
         "search finds nothing."
     )
-    return [Limit(topic="The digest key", text=text, logs=tuple(p.name for p in result.unchecked))]
+    names = tuple(log.name for log in result.unchecked)
+    return [Limit(topic=not_proved.DIGEST_KEY_TOPIC, text=text, logs=names)]
 
 
 def _write_proofs(

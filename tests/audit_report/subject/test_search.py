@@ -51,7 +51,7 @@ def test_lists_the_requests_of_the_period_with_proofs_and_keeps_nothing_of_other
     assert not (folder / "logs").exists()
     result = check.check(folder, fleet.authority.trust_file)
     assert result.result == "verified"
-    assert "that the person has only these 3 requests" in result.unchecked[-1]
+    assert "they contain exactly 3 requests of the person" in result.unchecked[-1]
 
 
 def test_an_edited_or_removed_proof_fails(fleet):
@@ -100,3 +100,10 @@ def test_one_pass_gives_the_hashes_of_each_proof(pruned):
         for size in (13, 23):
             hashes = [roots.run_root(start, run) for run in proof.inclusion_runs(index, size)]
             assert hashes == merkle.audit_path(merkle.levels(leaves[:size]), index)
+
+
+def test_warns_of_requests_without_a_subject_and_of_a_key_that_cannot_be_checked(fleet):
+    summary = report_of(fleet, subject=[digest.parse("0" * 64)]).summary
+    without_subject, unknown_key = (finding.text for finding in summary.findings)
+    assert "No subject is recorded for 6 of the 11 requests" in without_subject
+    assert "With another key, the search finds nothing" in unknown_key
