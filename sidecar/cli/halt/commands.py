@@ -1,4 +1,4 @@
-"""`epochgate halt`, `clear` and `halts`: stop a fleet or a part of it, end a halt, list all halts.
+"""`epochgate halt` and `clear`: stop a fleet or a part of it, and end a halt.
 
 One halt key is enough to stop. A threshold of resume keys must sign a clear.
 """
@@ -7,11 +7,8 @@ import re
 
 import click
 
-from sidecar import clock
 from sidecar.authority.signing.object_signer import OrderRequest
-from sidecar.authority.signing.peer_failures import explain_failures
-from sidecar.authority.signing.peer_orders import read_all_orders
-from sidecar.cli.halt import clearing, delivery, halting, quarantine
+from sidecar.cli.halt import clearing, halting, quarantine
 from sidecar.cli.halt import scope as scopes
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.peer_options import (
@@ -22,8 +19,6 @@ from sidecar.cli.options.peer_options import (
 )
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.cli.output.trust_document import format_time
-from sidecar.core.objects.halt import Order, OrderSet
 
 _ID = re.compile(r"[0-9a-f]{32}")
 
@@ -34,17 +29,14 @@ REASON = click.option(
 )
 REQUESTED_BY = click.option("--by", default="operator", show_default=True,
                             help="Name of the person or system that requests the order. The signed "
-                                 "order contains this name.")  # fmt: skip
+                                 "order contains this text. Commands show it as \"says it is\", "
+                                 "apart from the keys that signed.")  # fmt: skip
 
 HALT_EXAMPLE = """\b
 Example:
   epochgate halt --config authority.yaml --key keys/halt-1.key --reason "model misbehaves"
   epochgate halt --config authority.yaml --key keys/halt-1.key --reason "leak" \\
     --scope service:chat
-"""
-HALTS_EXAMPLE = """\b
-Example:
-  epochgate halts --config authority.yaml
 """
 CLEAR_EXAMPLE = """\b
 Example:
@@ -147,69 +139,3 @@ def clear(
         quarantine.clear_quarantine(target, request, signers, output, places)
     else:
         clearing.clear_halt(target, request, signers, output)
-
-
-@click.command(epilog=HALTS_EXAMPLE)
-@peer_options
-@output_option
-def halts(*, options: PeerOptions, output: str) -> None:
-    """List all halts, oldest first.
-
-    The list includes cleared halts. It also includes drills, which are tests that stop nothing.
-    """
-    target = options.resolve()
-
-    found = target.run(lambda peers: read_all_orders(peers, target.trust, clock.now().wall))
-    order_set, answered, need = found.orders, found.answered, found.trust.body.quorum.r
-    if not answered:
-        why = explain_failures(found.results)
-        raise CliError(f"halts: no peer answered {why}", console.UNAVAILABLE)
-    if answered < need:
-        console.print_text(
-            f"warning: halts: {answered} of {need} needed peers answered; halts may be missing "
-            f"{explain_failures(found.results)}",
-            err=True,
-        )
-    doubtful = {order.body.clears or order.body.halt_id for order in found.outdated.orders}
-    for halt_id in sorted(doubtful & {order.body.halt_id for order in order_set.active}):
-        console.print_text(
-            f"warning: halts: trust version {found.trust.version} does not accept the key of halt "
-            f"{halt_id} or of its clear, so sidecars may disagree about this halt; end it with: "
-            f"{delivery.clear_command(found.trust, halt_id)}",
-            err=True,
-        )
-    listed = [order for order in order_set.orders if order.body.action == "halt"]
-    listed.sort(key=lambda order: (order.body.issued_at, order.body.halt_id))
-    if output == "json":
-        console.print_json([_as_json(order, order_set) for order in listed])
-    else:
-        headers = ["id", "scope", "state", "when", "by", "reason"]
-        console.table(headers, [_row(order, order_set) for order in listed])
-
-
-def _state(order: Order, orders: OrderSet) -> str:
-    if order.body.halt_id in orders.cleared:
-        return "cleared"
-    return "drill" if order.body.scope.kind == "drill" else "in force"
-
-
-def _row(order: Order, orders: OrderSet) -> list[object]:
-    body = order.body
-    scope = str(body.scope)
-    return [
-        body.halt_id, scope, _state(order, orders), format_time(body.issued_at), body.requested_by,
-        body.reason,
-    ]  # fmt: skip
-
-
-def _as_json(order: Order, orders: OrderSet) -> dict[str, object]:
-    body = order.body
-    return {
-        "id": body.halt_id,
-        "scope": body.scope.kind,
-        "value": body.scope.value,
-        "state": _state(order, orders),
-        "issued_at": body.issued_at,
-        "requested_by": body.requested_by,
-        "reason": body.reason,
-    }

@@ -74,7 +74,9 @@ def _print_effects(stop: Stop) -> None:
         console.table(_EFFECT_HEADERS, [*rows, *total])
     if stop.effects_left_out:
         console.print_text(f"{stop.effects_left_out} more logs are counted, but not listed.")
-    console.print_text(*(f"{_name(one)}: {one.note}" for one in stop.effects if one.note), "")
+    for effect in stop.effects:
+        if effect.note:
+            console.print_text(f"{_name(effect)}: {effect.note}")
 
 
 def _effect_row(effect: Effect) -> list[object]:

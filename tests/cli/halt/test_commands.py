@@ -160,8 +160,13 @@ def test_halts_are_listed_with_their_state(fleet: Fleet) -> None:
         (third, "drill", "", "drill"),
     ]
     assert (listed[0]["requested_by"], listed[0]["reason"]) == ("oncall", "why")
+    [clear] = listed[0]["clears"]
+    assert (clear["reason"], clear["signed_by"]["role"]) == ("done", "resume")
+    assert [key["key_id"] for key in clear["signed_by"]["keys"]] == sorted(
+        key.key_id for key in builders.signers(Role.RESUME, 2)
+    )
     lines = fleet.run("halts", *fleet.peers()).stdout.splitlines()
-    assert lines[0].split() == ["ID", "SCOPE", "STATE", "WHEN", "BY", "REASON"]
+    assert lines[0].split() == ["ID", "SCOPE", "STATE", "WHEN", "REASON"]
     assert lines[2].split()[:4] == [second, "service:chat", "in", "force"]
 
 
