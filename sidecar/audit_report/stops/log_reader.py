@@ -217,9 +217,10 @@ class LogReader:
             if len(causes) > 1:
                 progress.counts["shared"] += count
             elif not progress.has_record and (
-                progress.obeyed is None or moment.record < progress.obeyed.record
+                progress.obeyed is None
+                or (progress.is_late and moment.record < progress.obeyed.record)
             ):
-                progress.obeyed = moment
+                progress.obeyed, progress.is_late = moment, True
         if moment.at in self._period:
             self.in_period[what] += count
             self.unexplained += 0 if causes else count

@@ -18,6 +18,7 @@ class Progress:
         obeyed: The first record that shows that the process had the stop.
         has_record: Whether the log has the record of the halt or of the conflict. Only then does
             the order of the records prove that a permit was given in spite of the stop.
+        is_late: Whether `obeyed` is only the first stopped request, which may have come much later.
         is_incomplete: Whether permits between the signing and the effect may be missing.
         counts: The fields of `Counts`.
     """
@@ -29,6 +30,7 @@ class Progress:
     cleared: Moment | None = None
     resumed: Moment | None = None
     has_record: bool = False
+    is_late: bool = False
     is_incomplete: bool = False
     counts: Counter[str] = field(default_factory=Counter)
 
@@ -60,7 +62,7 @@ class Progress:
         if not (was_running or self.counts or ended_at is None or self.started_at < ended_at):
             return None
         delay_ms = None
-        if was_running and self.obeyed is not None and stop.halt is not None:
+        if was_running and self.obeyed is not None and stop.halt is not None and not self.is_late:
             delay_ms = self.obeyed.at - stop.began_at
         notes = [
             self._source_note(is_worker=is_worker),
@@ -75,10 +77,10 @@ class Progress:
 
     def _source_note(self, *, is_worker: bool) -> str:
         if self.has_record:
-            is_late = self.obeyed is None
-            return "The sidecar got the halt only together with its clear." if is_late else ""
+            return "" if self.obeyed else "The sidecar got the halt only together with its clear."
+        cause = "Workers record no orders" if is_worker else "The log has no record of this order"
+        if self.is_late:
+            return f"{cause}, so the time is that of the first stopped request."
         if not is_worker:
-            return "The log has no record of this order."
-        if self.obeyed is not None and self.stop.is_partial:
-            return "Workers record no orders, so the time is that of the first stopped request."
-        return "" if self.obeyed else "Workers record no orders; see the log of the follower."
+            return f"{cause}."
+        return "" if self.obeyed else f"{cause}; see the log of the follower."

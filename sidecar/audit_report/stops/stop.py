@@ -75,7 +75,8 @@ class Effect(msgspec.Struct, frozen=True):
     Attributes:
         log: Origin of the log.
         obeyed: The first record that shows that the sidecar had the order; None if there is none.
-        delay_ms: Time from the signing to `obeyed`; None if the sidecar did not run at the signing.
+        delay_ms: Time from the signing to `obeyed`; None if the sidecar did not run at the signing,
+            or if the log does not show when the order arrived.
         cleared: The record of the clear; None if there is none.
         resumed: The first record since the clear at which the gate was open; None if there is none.
         note: A sentence that explains missing times, or an empty string.

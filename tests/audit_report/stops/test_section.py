@@ -255,6 +255,7 @@ def test_workers_have_effects_although_they_record_no_orders(authority, tmp_path
         ((1060, None, 2060), Counts(refused=2, passed_before=1)),
         ((9500, None, None), Counts(refused=2, passed_before=1)),
     ]
+    assert [stop.effects[1].delay_ms for stop in section.stops] == [60, None]
 
 
 def test_denials_that_were_only_counted_are_included(authority, pod):
