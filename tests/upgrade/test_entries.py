@@ -64,7 +64,7 @@ def test_names_of_key_holders_are_refused_until_the_upgrade(tmp_path, first):
         chat.release = old_authority.release = first
         fleet.start()
         until("both authorities sign", lambda: len(fleet.peers[0].beats("prod")) == 2)
-        key = json.loads(fleet.command("trust", "show", "-o", "json"))["signers"][0]
+        key = json.loads(fleet.command("trust", "show", "-o", "json").out)["signers"][0]
         fleet.command("trust", "set-holder", key, "--name", "Ada", "--out", "named.json")
 
         refused = fleet.run("trust", "sign", "named.json")

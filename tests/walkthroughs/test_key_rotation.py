@@ -92,10 +92,25 @@ def start_new_sidecar(terminal, trust_file):
 
 
 def test_the_walkthrough_covers_each_command_of_the_page():
-    sections = ("Rotate keys", "Renew the trust document", "If a key is lost or stolen")
+    sections = (
+        "Name the holders of keys", "Rotate keys", "Renew the trust document",
+        "If a key is lost or stolen",
+    )  # fmt: skip
     assert "".join(map(commands, sections)) == "".join(
         re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
     )
+
+
+def test_holders_are_named_under_load_and_appear_as_signers(initialised):
+    terminal = initialised.terminal
+    with load(initialised.url) as answers:
+        terminal.run(commands("Name the holders of keys"))
+        terminal.until("cat logs/sidecar-model.log", r'"trust_adopted".*"version": ?2')
+    assert answers.keys() == {PERMITTED}
+    halt_and_clear(initialised)
+    listed = terminal.run("epochgate halts")
+    assert re.search(r"signed by: .*On call, Lisbon \([0-9a-f]{16}\)", listed)
+    assert re.search(r"signed by: .*Ada Okafor \([0-9a-f]{16}\).* of 3 resume keys", listed)
 
 
 def test_all_keys_are_rotated_and_revoked_under_load_without_a_denial(initialised):
