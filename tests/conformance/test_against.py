@@ -6,12 +6,21 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar import __version__
-from sidecar.cli.conformance.checks import all_checks
+from sidecar.cli.conformance.checks import all_checks, read_only
 from sidecar.cli.main import epochgate
 from sidecar.core.log.record import TEST_ANNOTATION
 from sidecar.explain import requirement_results
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
+
+
+def test_a_gate_that_routes_every_path_is_not_called_broken(deployment, monkeypatch):
+    monkeypatch.setattr(read_only, "UNROUTED", "/v1/models")
+    view = deployment.view
+    options = ["--against", f"{view.status},{view.inbound}", "--only", "unrouted_request"]
+    done = CliRunner().invoke(epochgate, ["conformance", *options])
+    assert done.exit_code == 0, done.output
+    assert "not tested: GET /v1/models got 200" in done.output
 
 
 def test_a_running_sidecar_conforms_and_its_upstream_gets_no_request(deployment):

@@ -46,13 +46,13 @@ class Story(ConsoleFleet):
         self.seen = []  # log, user, decision ID, reason of a denial
 
     def ask(self, sidecar, path=CHAT, user="ann"):
-        request = urllib.request.Request(  # noqa: S310 - a sidecar of this test
+        request = urllib.request.Request(
             self.sidecars[sidecar].url + path,
             b'{"model": "llama-3", "max_tokens": 1}',
             {"content-type": "application/json", "x-user": user},
         )
         try:
-            response = urllib.request.urlopen(request, timeout=30)  # noqa: S310
+            response = urllib.request.urlopen(request, timeout=30)
         except urllib.error.HTTPError as denial:
             response = denial
         with response:
@@ -173,7 +173,9 @@ def test_the_report_says_who_stopped_and_who_resumed(story, sound):
 def test_the_model_and_the_text_of_the_policy_can_be_found(story, sound):
     (row,) = [one for one in sound["decisions"]["models"] if one["epoch"] == 2]
     assert row["requested_model"] == "llama-3"
-    shown = story.command("policy", "show", f"sha256:{row['policy_sha256']}", "--governance", "sound")
+    shown = story.command(
+        "policy", "show", f"sha256:{row['policy_sha256']}", "--governance", "sound"
+    )
     assert TEXT in shown
 
 
@@ -195,16 +197,22 @@ def test_the_report_about_one_person_has_all_their_decisions_and_no_others(story
     _, report = story.report("logs", "bob", "--subject-digest", digest)
     own = {one for _, user, one, _ in story.seen if user == "bob"}
     assert {one["decision_id"] for one in report["subject"]["requests"]} == own
-    files = b"".join(file.read_bytes() for file in (story.folder / "bob").rglob("*") if file.is_file())
+    files = b"".join(
+        file.read_bytes() for file in (story.folder / "bob").rglob("*") if file.is_file()
+    )
     others = {one for *_, one, _ in story.seen} - own
     assert not [one for one in others if f'"{one}"'.encode() in files]
 
 
 @pytest.mark.parametrize(("folder", "fails"), [("sound", False), ("damaged", True)])
-def test_stock_tools_verify_the_folder_as_its_instructions_say(story, sound, damaged, folder, fails):
+def test_stock_tools_verify_the_folder_as_its_instructions_say(
+    story, sound, damaged, folder, fails
+):
     if not all(shutil.which(tool, path="/usr/bin") for tool in ("python3", "openssl", "sha256sum")):
         pytest.skip("needs the system's python3, openssl and sha256sum")
-    steps = re.findall(r"```sh\n(.*?)```", (story.folder / folder / "VERIFY.md").read_text(), re.S)
+    steps = re.findall(
+        r"```sh\n(.*?)```", (story.folder / folder / "VERIFY.md").read_text(), re.DOTALL
+    )
     done = subprocess.run(
         ["/bin/sh", "-ec", "".join(steps[:2])], cwd=story.folder / folder, capture_output=True,
         env={"PATH": "/usr/bin", "TRUST": str(story.folder / "trust/trust.json")}, text=True,

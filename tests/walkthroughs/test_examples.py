@@ -108,7 +108,7 @@ def attempt(fleet, command):
     status, output = fleet.terminal.attempt(command)
     if NEEDS_CLUSTER.search(command):
         return status if WRONG_USAGE.search(output) else 0, output
-    differs = status == 83 and "policy diff" in command
+    differs = status == 83 and re.search("policy diff|audit compare", command)
     found_nothing = (status, output) == (1, "") and "audit query" in command  # as grep
     is_not_needed = status == 65 and NOT_NEEDED.search(output)
     return 0 if differs or found_nothing or is_not_needed else status, output

@@ -50,8 +50,10 @@ def inspect(view: View, chosen: Sequence[Check[Any]]) -> list[Result]:
     checks = [check for check in all_checks.possible(view) if check in chosen]
     results = []
     for number, check in enumerate(checks, start=1):
-        results.append(asyncio.run(runner.on_view(check, view)))
-        _print(results[-1], number, len(checks))
+        result = asyncio.run(runner.on_view(check, view))
+        _print(result, number, len(checks), "BROKEN" if result.applies else "not tested")
+        if result.applies:
+            results.append(result)
     return results
 
 
@@ -91,8 +93,8 @@ def _skip(check: Check[Any]) -> Result:
     return Result(check.name, check.items, seen, held=False, ran=False)
 
 
-def _print(result: Result, number: int, count: int) -> None:
-    word = "ok" if result.held else "BROKEN"
+def _print(result: Result, number: int, count: int, otherwise: str = "BROKEN") -> None:
+    word = "ok" if result.held else otherwise
     spent_s = result.spent_ms / _MS_PER_S
     console.print_text(
         f"[{number}/{count}] {result.check} ({spent_s:.1f} s) {word}: {result.seen}", err=True

@@ -20,6 +20,10 @@ class BrokenError(Exception):
     """A requirement does not hold; the message says what was seen instead."""
 
 
+class InapplicableError(BrokenError):
+    """An inspected sidecar is set up so that the check shows nothing. A test fleet never is."""
+
+
 class PausedError(Exception):
     """A sidecar got no CPU for so long that it gave up the lease whose end a check observes."""
 
@@ -52,6 +56,7 @@ class Result:
         held: Whether the requirements hold.
         spent_ms: Duration.
         ran: False if the deployment did not serve requests before the check.
+        applies: False if the check raised `InapplicableError`.
     """
 
     check: str
@@ -60,6 +65,7 @@ class Result:
     held: bool
     spent_ms: int = 0
     ran: bool = True
+    applies: bool = True
 
 
 def covers(*items: str) -> Callable[[Callable[[Subject], Awaitable[str]]], Check[Subject]]:

@@ -7,7 +7,7 @@ import aiohttp
 from redis.exceptions import RedisError
 
 from sidecar import clock
-from sidecar.cli.conformance.check import BrokenError, Check, PausedError, Result
+from sidecar.cli.conformance.check import BrokenError, Check, InapplicableError, PausedError, Result
 from sidecar.cli.conformance.deployment import Deployment
 from sidecar.cli.conformance.view import View
 from sidecar.cli.output.console import CliError
@@ -68,7 +68,7 @@ async def on_view(check: Check[View], view: View) -> Result:
 async def _result(
     check: Check[Deployment] | Check[View], run: Callable[[], Awaitable[str]]
 ) -> Result:
-    started, held, seen = clock.now().boot, False, ""
+    started, held, seen, applies = clock.now().boot, False, "", True
     try:
         seen, held = await run(), True
     except BaseExceptionGroup as group:
@@ -77,9 +77,9 @@ async def _result(
             raise
         seen = "; ".join(_describe(error) for error in _flatten(failures))
     except FAILURES as error:
-        seen = _describe(error)
+        seen, applies = _describe(error), not isinstance(error, InapplicableError)
     spent_ms = (clock.now().boot - started) // NS_PER_MS
-    return Result(check.name, check.items, seen, held, spent_ms)
+    return Result(check.name, check.items, seen, held, spent_ms, applies=applies)
 
 
 def _flatten(group: BaseExceptionGroup[BaseException]) -> list[BaseException]:

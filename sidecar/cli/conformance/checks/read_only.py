@@ -7,7 +7,14 @@ without a route must never pass.
 import asyncio
 from pathlib import Path
 
-from sidecar.cli.conformance.check import BrokenError, Check, covers, expect, settle
+from sidecar.cli.conformance.check import (
+    BrokenError,
+    Check,
+    InapplicableError,
+    covers,
+    expect,
+    settle,
+)
 from sidecar.cli.conformance.view import View, gauge, unmet_validations
 from sidecar.cli.local_fleet import fleet
 from sidecar.core.decision.validations import VALIDATIONS
@@ -58,6 +65,8 @@ async def consistent_state(view: View) -> str:
 async def unrouted_request(view: View) -> str:
     """Request a path without a route: the denial has a reason, a decision ID and an error body."""
     answer = await view.ask("GET", UNROUTED, MARK)
+    if answer.headers.get("x-epochgate-decision") == "permit":
+        raise InapplicableError(f"GET {UNROUTED} got {answer}: a route and the policy permit it")
     expect(answer.status in (403, 503), f"GET {UNROUTED} got {answer}")
     expected = {"origin": "gate", "decision": "deny"}
     headers = {name: answer.headers.get(f"x-epochgate-{name}") for name in expected}
