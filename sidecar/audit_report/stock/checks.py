@@ -366,8 +366,7 @@ def main() -> int:
         with checking(trusted):
             audit.check_trust(trusted)
     if audit.chain and not options.trust:
-        digest = Envelope(trusted).digest
-        say(UNCHECKED, f"whose trust.json this is (sha256:{digest}): use --trust")
+        say(UNCHECKED, "whether trust.json is the document of the fleet; use --trust")
     is_about_person = bool(audit.request["subject"])
     for check in (
         audit.check_signed, audit.check_governance_logs, audit.check_lists,
