@@ -107,8 +107,8 @@ def _verify_from(
     # The checkpoint is read first. If the log grows meanwhile, there are more records than it
     # covers.
     _open_checkpoint(folder, key, report)
+    outcomes = Outcomes(start.pruned)
     if report.fault is None:
-        outcomes = Outcomes(start.pruned)
         add_record = outcomes.add if on_record is None else _with_callback(outcomes, on_record)
         if report.is_export:
             _read_export(folder, report, progress, add_record)

@@ -158,7 +158,7 @@ class Log:
         self.note = (folder / "checkpoint").read_bytes()
         origin, size, *_ = self.note.decode().split("\n")
         self.origin, self.signed = origin, int(size)
-        unpruned = {"size": 0, "prev": "0" * 64, "subtrees": [], "segment": 0}
+        unpruned: Any = {"size": 0, "prev": "0" * 64, "subtrees": [], "segment": 0}
         self.base = json.loads(base.read_bytes()) if base.exists() else unpruned
         self.size, self.is_signed = self.base["size"], False
 

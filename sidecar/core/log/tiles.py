@@ -128,11 +128,11 @@ class Tiler:
         if len(self._entries) == WIDTH:
             yield path(ENTRIES, self.size // WIDTH - 1), bundle(self._entries)
             self._entries.clear()
-        level, leaves = 0, 1
+        level, span = 0, 1
         while len(self._levels[level]) == WIDTH:
-            leaves *= WIDTH
+            span *= WIDTH
             full, self._levels[level] = self._levels[level], []
-            yield path(level, self.size // leaves - 1), b"".join(full)
+            yield path(level, self.size // span - 1), b"".join(full)
             level += 1
             if level == len(self._levels):
                 self._levels.append([])

@@ -18,7 +18,10 @@ from sidecar.audit.format import log_start, segments
 from sidecar.audit_report import make, stock
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Request
+from sidecar.audit_report.stock import checks, formats
 from sidecar.core import canonical
+from sidecar.core.log import tiles
+from sidecar.core.objects import epoch, halt, trust
 from tests import builders
 from tests.audit.journals import make_cut
 from tests.audit_report.builders import Authority, Pod, listed
@@ -135,6 +138,15 @@ def test_the_script_needs_only_the_standard_library_of_python_3_8():
     names = {one.name for node in ast.walk(tree) if type(node) is ast.Import for one in node.names}
     names |= {node.module for node in ast.walk(tree) if type(node) is ast.ImportFrom}
     assert {name.partition(".")[0] for name in names} <= sys.stdlib_module_names
+
+
+def test_the_script_names_files_and_types_as_the_product_does(fleet, sound):
+    log = formats.Log(log_of(sound, fleet.pods[0]))
+    for number in (0, 999, 1000, 1_234_067):
+        assert log.bundle(number) == log.folder / tiles.path(tiles.ENTRIES, number)
+    assert [checks.TRUST, checks.EPOCH] == [trust.PAYLOAD_TYPE, epoch.PAYLOAD_TYPE]
+    assert checks.ROLES["halt"] == tuple(role.value for role in halt.HALT_ROLES)
+    assert checks.ROLES["clear"] == tuple(role.value for role in halt.CLEAR_ROLES)
 
 
 def test_all_commands_pass_on_a_sound_report(fleet, sound):

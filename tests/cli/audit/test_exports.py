@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from sidecar.audit.format import checkpoints
+from sidecar.audit.format import checkpoints, log_folders
 from sidecar.audit.read import journal_set, prover, verifier
 from sidecar.cli import main
 from sidecar.cli.audit.commands import audit
@@ -72,7 +72,7 @@ def test_an_export_beside_its_journal_is_not_read_twice(export, tmp_path):
 def test_the_tiles_of_a_governance_log_are_no_second_log(journal):
     prover.export(journal, journal / "tiles", KEY)
     (journal / "tiles" / checkpoints.VKEY).unlink()
-    assert journal_set.find_all([journal]) == [journal]
+    assert list(log_folders.find(journal)) == [journal]
     assert call("prove", journal, 2).exit_code == 0
 
 

@@ -5,10 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.audit.format import checkpoints, segments
+from sidecar.audit.format import checkpoints, exports, segments
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.audit.read import lookup, prover, tail, verifier
 from sidecar.audit.read.verification import export_check
+from sidecar.audit.read.verification.result import VerificationReport
 from sidecar.core.log import merkle, tiles
 from sidecar.core.reason import ProtocolError
 from tests.console.records import LogWriter
@@ -32,7 +33,7 @@ def export(journal, tmp_path) -> Path:
     return tmp_path / "export"
 
 
-def verify(folder, **options):
+def verify(folder, **options) -> VerificationReport:
     return verifier.verify(folder, checkpoints.read_vkey(folder), **options)
 
 
@@ -128,6 +129,15 @@ def test_a_full_file_stands_for_a_partial_one_that_was_deleted(journal, export):
     older = type(signed)(signed.origin, 200, chain.tree.root())
     chain = HashChain()
     assert export_check.check(export, older, chain, chain.append_unchecked) is None
+
+
+def test_partial_files_of_an_earlier_export_are_no_part_of_it(export):
+    current = exports.files(export)
+    for name in ("tile/entries/001.p/7", "tile/entries/002.p/9", "tile/0/002.p/9", "tile/0/003"):
+        (export / name).parent.mkdir(exist_ok=True)
+        (export / name).write_bytes(b"")
+    assert (exports.files(export), len(current)) == (current, 7)
+    assert verify(export).verified
 
 
 def test_a_full_tile_of_an_upper_level_is_checked(tmp_path):
