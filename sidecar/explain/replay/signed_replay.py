@@ -32,6 +32,7 @@ from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
 from sidecar.explain.replay.candidate import POLICY_REASONS, Assumptions, Candidate, denial_reason
 from sidecar.explain.replay.flips import GROUPS_MAX, Tally
 from sidecar.explain.replay.partial_request import UnrecordedError
+from sidecar.explain.replay.request_shape import RequestShape, headers_of
 from sidecar.explain.replay.signed_request import SignedRequest
 
 REQUESTS_MAX = 16_384  # remembered results; a key has up to a few KiB
@@ -44,6 +45,8 @@ AMBIGUOUS = "a header that was sent twice, or a second model in the body, may ha
 
 Result = Literal["agree", "differ", "not replayable"]
 FindEpoch = Callable[[str], Predicate | None]  # returns the verified epoch with a digest
+
+_service_of = lru_cache(maxsize=1024)(service_of)
 
 
 class Finding(NamedTuple):
@@ -70,6 +73,7 @@ class _Rules:
 
     candidate: Candidate
     model_line: str | None
+    shape: RequestShape
 
 
 class SignedRules:
@@ -86,10 +90,12 @@ class SignedRules:
     ) -> None:
         self._find_epoch, self._find_blob, self._workload = find_epoch, find_blob, workload
         self._rules_of = lru_cache(POLICIES_MAX)(self._compile)
+        self._known: dict[tuple[object, ...], tuple[Result, str, bool]] = {}
 
     def forget(self) -> None:
         """Look for epochs and files again, after the caller has found new ones."""
         self._rules_of.cache_clear()
+        self._known.clear()
 
     def replay(self, record: DecisionRecord) -> tuple[Result, str, bool]:
         """Return the result, its reason, and whether it holds for every equal request."""
@@ -97,15 +103,27 @@ class SignedRules:
             return "not replayable", cause, True
         if record.epoch is None:
             return "differ", "the record names no epoch", True
-        rules = self._rules_of(record.epoch.sha, service_of(record.inst), record.rollout or None)
+        signed_for = (record.epoch.sha, _service_of(record.inst), record.rollout or None)
+        rules = self._rules_of(*signed_for)
         if isinstance(rules, str):
             return "not replayable", rules, True
         candidate = rules.candidate
         if record.policy_sha != candidate.policy.sha256:
             return "differ", "the record names another policy than the epoch", True
+        key = (
+            signed_for, record.decision, record.reason, record.rule, record.route, record.method,
+            rules.shape.path(record), record.parent_id is None, _model_of(record),
+            candidate.reads_headers and headers_of(record),
+        )  # fmt: skip
+        if (known := self._known.get(key)) is not None:
+            return known
         request = SignedRequest(record, candidate.table, candidate.policy, rules.model_line)
-        result, why = _compare(request, candidate)
-        return result, why, not request.varies
+        found = (*_compare(request, candidate), not request.varies)
+        if not request.varies:
+            if len(self._known) >= REQUESTS_MAX:
+                self._known.clear()
+            self._known[key] = found
+        return found
 
     def _compile(self, sha256: str, service: str, variant: RolloutVariant | None) -> _Rules | str:
         """Return the rules, or what is missing for them."""
@@ -128,7 +146,8 @@ class SignedRules:
         workload = replace(self._workload, service=service or self._workload.service)
         candidate = Candidate(raw, Assumptions(table, workload, epoch=signed, variant=variant))
         header = table.model_header
-        return _Rules(candidate, None if not header or header in raw.lower() else header.decode())
+        model_line = None if not header or header in raw.lower() else header.decode()
+        return _Rules(candidate, model_line, RequestShape(candidate.policy, table))
 
 
 class SignedReplay:
@@ -141,13 +160,12 @@ class SignedReplay:
 
     def add(self, record: DecisionRecord) -> None:
         """Replay one decision, and count the result."""
-        headers, notes, epoch = record.headers, record.annotations, record.epoch
+        epoch = record.epoch
         key = (
             epoch and epoch.sha, epoch and epoch.seq, record.inst, record.rollout,
             record.policy_sha, record.decision, record.reason, record.rule, record.route,
-            record.method, record.path, record.parent_id is None,
-            None if headers is UNSET else tuple(headers.items()),
-            None if notes is UNSET else notes.get(MODEL_ANNOTATION),
+            record.method, record.path, record.parent_id is None, headers_of(record),
+            _model_of(record),
         )  # fmt: skip
         tally = self._known.get(key)
         if tally is None:
@@ -191,6 +209,11 @@ class SignedReplay:
         return self._tallies.get(finding) or self._tallies.setdefault(finding, Tally())
 
 
+def _model_of(record: DecisionRecord) -> str | None:
+    return None if record.annotations is UNSET else record.annotations.get(MODEL_ANNOTATION)
+
+
+@lru_cache(maxsize=1024)
 def describe(decision: str, code: str | None, rule: str | None, route: str | None) -> str:
     """Return a decision as text, such as `denied: EG204 policy-deny, rule no-admin`."""
     word = "denied" if decision == "deny" else "permitted" if code is None else LET_THROUGH
