@@ -73,6 +73,17 @@ def sound(proof):
     yield proof.plain("sound", "-")
 
 
+def files(proof, policy, routes):
+    """Add a policy and a route table, as `proof get --with-policy` does."""
+    both = {"policy": policy.decode(), "routes": routes.decode()}
+    yield proof.case("with files", "-", proof.with_grounds(**both))
+    for name, at in (("policy", "record"), ("routes", "policy")):
+        for other in ("", f"{both[name]} "):
+            changed = proof.with_grounds(**{**both, name: other})
+            yield proof.case(f"other {name}", at, changed)
+            yield proof.case(f"{name}, no trust", at.replace("policy", "-"), changed, trust=None)
+
+
 def any_byte(proof, draw, count):
     for name, raw in damage.single_bytes(proof.sound.file, draw, count):
         yield proof.case(f"file {name}", ANYWHERE, file=raw)

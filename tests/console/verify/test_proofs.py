@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from sidecar.cli.proof import SAVED_MAX_BYTES
+from tests import builders
 from tests.console.verify import logs
 from tests.console.verify import proof_cases as cases
 from tests.console.verify.command import compare, run_browser, run_command
@@ -92,6 +93,11 @@ def test_the_size_of_a_file_has_the_same_limit(verifier, simple, tmp_path, exces
     script = """async ([text, spaces, key]) =>
       (await verifyProof(text + " ".repeat(spaces), { logKeys: [key] })).result"""
     assert verifier.evaluate(script, [file.decode(), size - len(file), logs.LOG_KEY]) == result
+
+
+def test_the_policy_and_the_routes_in_a_proof(agree, simple):
+    results = agree(cases.files(simple, builders.POLICY, builders.ROUTES))
+    assert results == {"verified": 3, "failed": 6}
 
 
 def test_single_bytes(agree, draw, simple, rotated):
