@@ -83,10 +83,14 @@ def _whole_report(
     of_logs, of_epochs = checker.section(), sections.governed.section()
     of_stops = sections.stops.section()
     of_decisions = sections.decisions.section(tuple(not_proved.uncounted(of_logs, verified)))
+    about_requests = (
+        *record_evidence.of_enforcement(of_epochs.replay, of_stops),
+        *record_evidence.of_decisions(of_decisions),
+    )
     evidence = (
         *record_evidence.of_logs(of_logs),
-        *record_evidence.of_governance(governance, of_epochs, of_stops),
-        *record_evidence.of_decisions(of_decisions),
+        *record_evidence.of_governance(governance, of_epochs),
+        *record_evidence.marked(about_requests, of_decisions),
         *sections.first_records.evidence(),
     )
     conformance = folder / layout.CONFORMANCE

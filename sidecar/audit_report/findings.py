@@ -1,5 +1,6 @@
 """Lists what an auditor should look at, from the finished sections of a report."""
 
+import re
 from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 
@@ -17,6 +18,12 @@ from sidecar.audit_report.wording import counted, sentence, time_text
 
 DIGEST_DIGITS = 12
 NAMED_MAX = 3  # things that one finding quotes
+
+# A line of `epochgate policy diff`, such as `policy: rule text added: permit POST /v1/completions`.
+_DIFFERENCE = re.compile(
+    r"(policy|routes|profile|epoch): ([^:]+) (added|removed|changed)(?:: (.+))?"
+)
+_VERBS = {"added": "adds", "removed": "removes", "changed": "changes"}
 
 _LOG_KINDS: dict[str, FindingKind] = {
     "missing": "missing-log", "ends early": "missing-log", "pruned": "prune",
@@ -43,6 +50,12 @@ def of_report(report: Report, governance: Governance) -> Iterator[Finding]:
     yield from _policy_changes(report.governed.epochs, report.summary.period)
     yield from _observe_modes(report)
     yield from _of_decisions(report)
+    if count := report.decisions.total.not_verified:
+        text = (
+            f"No signature confirms the records of {counted(count, 'request')}. The counts and "
+            "findings include them, but what they say, such as the model, may have been changed."
+        )
+        yield Finding(kind="evidence", level="warning", section=3, text=text)
     if report.subject is not None:
         yield from _of_subject(report.subject, report.not_proved)
     if report.stops is not None:
@@ -83,12 +96,23 @@ def _policy_changes(epochs: Sequence[GovernedEpoch], period: Period) -> Iterator
         )
         if epoch.loosened:
             more = len(epoch.loosened) - NAMED_MAX
-            text += f" It loosens: {'; '.join(epoch.loosened[:NAMED_MAX])}"
+            text += f" It is less strict: {'; '.join(map(_loosening, epoch.loosened[:NAMED_MAX]))}"
             text += f"; and {more:,} more." if more > 0 else "."
         yield Finding(
             kind="policy-change", level="warning" if epoch.loosened else "note", section=2,
             at_ms=epoch.from_ms, text=text,
         )  # fmt: skip
+
+
+def _loosening(line: str) -> str:
+    """Return a line of `epochgate policy diff` as a clause."""
+    found = _DIFFERENCE.fullmatch(line)
+    if found is None:
+        return f'"{line}"'
+    where, what, verb, value = found.groups()
+    kind, _, name = what.partition(" ")
+    thing = f'the {kind} "{name}"' if kind in ("rule", "route") and name else f'"{what}"'
+    return f"in the {where}, it {_VERBS[verb]} {thing}" + (f" ({value})" if value else "")
 
 
 def _changed(old: GovernedEpoch, new: GovernedEpoch) -> list[str]:
@@ -173,7 +197,7 @@ def _of_subject(subject: Subject, limits: Sequence[Limit]) -> Iterator[Finding]:
 
 
 def _of_stop(stop: Stop) -> Finding:
-    scope = f" of the scope {stop.scope}" if stop.scope else ""
+    scope = {"": "", "global": " of all requests"}.get(stop.scope, f' of "{stop.scope}"')
     text = f"A {stop.kind}{scope} began on {time_text(stop.began_at)}"
     text += "." if stop.halt is None else f" ({_who(stop.halt)})."
     if stop.state == "in force":

@@ -64,8 +64,9 @@ def _decided(total: Counts, whose: str) -> str:
     if not total.requests:
         return f"The logs contain no request{whose} in this period."
     observed = f" ({total.observed:,} only because of observe mode)" if total.observed else ""
+    doubt = f"; {total.not_verified:,} of these are not verified" if total.not_verified else ""
     return (
         f"The logs contain {counted(total.requests, 'request')}{whose}: the gates permitted "
         f"{total.permitted:,}{observed}, denied {total.denied:,}, and sent {total.sent:,} to the "
-        "service."
+        f"service{doubt}."
     )

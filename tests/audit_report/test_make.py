@@ -77,6 +77,9 @@ def test_names_a_policy_change_observe_mode_a_halt_a_removed_log_and_an_edited_r
     assert fleet.pods[0].origin in texts(report, "missing-log")[0]
     assert fleet.pods[1].origin in texts(report, "damaged-log")[0]
     assert "Epoch 2 changed the policy from chat (sha256:" in texts(report, "policy-change")[1]
+    assert 'in the epoch, it changes "enforcement"' in texts(report, "policy-change")[0]
+    assert "No signature confirms the records of 3 requests" in texts(report, "evidence")[0]
+    assert [row.not_verified for row in report.decisions.models] == [3, 0, 0, 0]
     assert texts(report, "observe-mode") == [
         "The policy was only observed from 2027-01-15 08:32:00 UTC to 2027-01-15 08:34:00 UTC "
         "(epoch 3). The gates let 1 request through that it denies."

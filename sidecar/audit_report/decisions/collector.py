@@ -231,5 +231,5 @@ def _model_counts(group: _Group, tally: Tally) -> ModelCounts:
         policy_sha256=group.policy, running_models=dict(group.running), permitted=tally.permitted,
         observed=sum(reason.count for reason in tally.observed.values()),
         denied=tally.requests - tally.permitted, sent=tally.sent, first=tally.first,
-        is_rest=group.is_rest,
+        not_verified=tally.not_verified, is_rest=group.is_rest,
     )  # fmt: skip

@@ -77,6 +77,7 @@ class ModelCounts(msgspec.Struct, frozen=True, kw_only=True):
         requested_model: What the client asked for; None if the record does not say.
         running_models: Name and digest of the model files that the sidecar had measured last; empty
             if it measures none.
+        not_verified: Requests of this row whose record no verified checkpoint covers.
         is_rest: This row adds up all further models, because clients named too many.
     """
 
@@ -89,6 +90,7 @@ class ModelCounts(msgspec.Struct, frozen=True, kw_only=True):
     denied: int
     sent: int
     first: RecordRef
+    not_verified: int = 0
     is_rest: bool = False
 
 

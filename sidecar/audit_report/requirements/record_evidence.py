@@ -4,11 +4,12 @@ Records show that a mechanism worked at some moments. They never replace the che
 conformance`, so they alone make a requirement at most `in part`.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from sidecar.audit_report.decisions.section import Section as Decisions
 from sidecar.audit_report.governance import Governance
+from sidecar.audit_report.governed.section import Replay
 from sidecar.audit_report.governed.section import Section as Governed
 from sidecar.audit_report.logs.section import Section as Logs
 from sidecar.audit_report.period import Period
@@ -111,8 +112,8 @@ def of_logs(logs: Logs) -> Iterator[Evidence]:
         yield Evidence("2.5 6.7", "limits", text)
 
 
-def of_governance(governance: Governance, governed: Governed, stops: Stops) -> Iterator[Evidence]:
-    """Yield what the signed objects, the replay and the stops show."""
+def of_governance(governance: Governance, governed: Governed) -> Iterator[Evidence]:
+    """Yield what the signed objects show."""
     if governance.faults:
         yield Evidence(_GOVERNANCE_ITEMS, "contradicts", f"A fault: {governance.faults[0]}.")
     elif approved := [epoch for epoch in governed.epochs if epoch.signers]:
@@ -121,7 +122,10 @@ def of_governance(governance: Governance, governed: Governed, stops: Stops) -> I
         if any(epoch.source == "governance log" for epoch in approved):
             text = "A verified governance log records these epochs (section 2)."
             yield Evidence(_GOVERNANCE_ITEMS, "shows", text)
-    replay = governed.replay
+
+
+def of_enforcement(replay: Replay, stops: Stops) -> Iterator[Evidence]:
+    """Yield what the replay and the stops show."""
     if replay.differ:
         text = f"The signed policy gives another result for {counted(replay.differ, 'decision')}."
         yield Evidence(_POLICY_ITEMS, "contradicts", text)
@@ -141,7 +145,8 @@ def of_governance(governance: Governance, governed: Governed, stops: Stops) -> I
 def of_decisions(decisions: Decisions) -> Iterator[Evidence]:
     """Yield what the decisions and their outcomes show."""
     total = decisions.total
-    if example := next((row.first for row in decisions.models if row.permitted), None):
+    rows = (row for row in decisions.models if row.permitted and not row.not_verified)
+    if example := next((row.first for row in rows if not row.denied), None):
         text = "The records of permits name their route, upstream, rule, policy, epoch and beat."
         yield Evidence("6.6 8.3", "shows", text, (example,))
     if ended := total.permitted - total.without_outcome:
@@ -165,6 +170,17 @@ def of_decisions(decisions: Decisions) -> Iterator[Evidence]:
         ]
         text = f"Gates denied {counted(reason.count, 'request')} with {reason_text(reason.code)}."
         yield Evidence(" ".join(ids), "shows", text, (reason.first,))
+
+
+def marked(evidence: Iterable[Evidence], decisions: Decisions) -> Iterator[Evidence]:
+    """Yield statements about requests, and say if they rest on records that are not verified."""
+    total = decisions.total
+    doubt = f" {total.not_verified:,} of all {total.requests:,} requests are not verified."
+    for one in evidence:
+        if not total.not_verified:
+            yield one
+        elif one.effect != "shows" or total.not_verified < total.requests:
+            yield one._replace(text=one.text + doubt)
 
 
 def _has_code(codes: str, code: str) -> bool:

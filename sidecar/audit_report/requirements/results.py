@@ -3,7 +3,8 @@
 Rules, of which the first that applies counts:
 
 * `broken`: the records contradict the item, or one of its checks failed on this installation.
-* `not demanded`: no epoch of the period demands what the item rests on.
+* `not demanded`: no epoch of the period demands what the item rests on. For item 4.9, one epoch
+  in observe mode is enough, because the item says that no setting opens a gate.
 * `held`: all its checks ran and passed on this installation under an epoch of the period, all
   epochs of the period demand it, and no record limits it.
 * `in part`: some checks or some records show it.
@@ -34,7 +35,12 @@ from sidecar.explain.requirements import ITEMS, SECTIONS, Item
 BROKEN = "broken"
 RESULTS = (HELD, PART, NOT_DEMANDED, NOT_TESTED, BROKEN)
 
+NO_SWITCH_ITEM = "4.9"
+
 _ADVICE = "Run `epochgate conformance --config FILE -o json`, and give its output as --conformance."
+_NO_FAULTS = (
+    'Checks that cause faults cannot run on a live sidecar, so their items are at most "in part".'
+)
 
 
 def section(
@@ -70,7 +76,7 @@ def section(
 def _usable_checks(conformance: Results | None, logs: Logs) -> tuple[str, dict[str, ItemResult]]:
     """Return a description of the run, and its results if it ran on this installation."""
     if conformance is None:
-        return f"No conformance checks were given, so no item is held. {_ADVICE}", {}
+        return f"No conformance checks were given, so no item is held. {_ADVICE} {_NO_FAULTS}", {}
     run = conformance.run
     ran = f"The conformance checks of {time_text(run.at_ms)} (version {run.version}) ran on"
     if run.target != "installation":
@@ -81,7 +87,8 @@ def _usable_checks(conformance: Results | None, logs: Logs) -> tuple[str, dict[s
             f"this report, so they do not count here. {_ADVICE}"
         ), {}
     return (
-        f"{ran} the instance {run.instance} under epoch {run.epoch}. Their results are not signed."
+        f"{ran} the instance {run.instance} under epoch {run.epoch}. Their results are not signed. "
+        + _NO_FAULTS
     ), {result.item: result for result in conformance.items}
 
 
@@ -117,9 +124,10 @@ def _row(
     if reasons := [why for why in undemanded if why is not None]:
         share = f"{len(reasons)} of {counted(len(undemanded), 'epoch')}"
         sentences.insert(0, f"Not demanded in {share}: {reasons[0]}.")
+    is_undemanded = bool(reasons) and (len(reasons) == len(undemanded) or item.id == NO_SWITCH_ITEM)
     if "contradicts" in effects or outcome == requirement_results.BROKEN:
         result = BROKEN
-    elif len(reasons) == len(undemanded) > 0 or (outcome == NOT_DEMANDED and not undemanded):
+    elif is_undemanded or (outcome == NOT_DEMANDED and not undemanded):
         result = NOT_DEMANDED
     elif _ran_completely(checked) and not reasons and "limits" not in effects:
         result = HELD

@@ -61,7 +61,10 @@ def test_records_limit_or_contradict_what_the_checks_found(fleet):
     fleet.write()
     replace_in(fleet.pods[0].folder / "00000000.jsonl", b"/v1/chat", b"/v1/that")
     rows = rows_of(fleet)
-    assert [rows[item].result for item in ("8.7", "4.9", "6.7")] == ["in part", "in part", "broken"]
+    assert [rows[item].result for item in ("8.7", "4.9", "6.7")] == [
+        "in part", "not demanded", "broken",
+    ]  # fmt: skip
+    assert rows["8.7"].evidence[1].endswith("3 of all 10 requests are not verified.")
     assert rows["4.9"].evidence[0].startswith("Not demanded in 1 of 2 epochs")
 
 
