@@ -66,3 +66,11 @@ def test_the_signed_bytes_are_canonical():
     add(day, 1, build='\x1b"\u2028é')
     raw = day_list.sign(day.body(None), builders.signer(Role.LOG))
     assert envelope.parse(raw, 10_000).unverified_payload == canonical.dump(day.body(None))
+
+
+def test_a_log_that_was_cut_keeps_its_longest_checkpoint():
+    day = new_day()
+    for size in (5, 3):
+        head = AuditHead(origin=f"epochgate/test/{name(1)}", size=size, root="1" * 64)
+        day.add_report(builders.report_body(1, audit=head), 0, 0)
+    assert day.body(None).instances[0].logs[0].size == 5
