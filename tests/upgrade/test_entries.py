@@ -81,6 +81,6 @@ def test_names_of_key_holders_are_refused_until_the_upgrade(tmp_path, first):
         until("the old sidecar denies", lambda: chat.status()["state"] != "running")
         chat.release = None
         chat.restart()
-        until("the upgraded sidecar has the names", lambda: chat.status()["trust_version"] == 2)
+        until("the upgraded sidecar has the names", lambda: chat.status().get("trust_version") == 2)
         fleet.add_load(chat)
         fleet.expect_serving()

@@ -29,7 +29,7 @@ from sidecar.core.log.record import Record
 EXAMPLE = """\b
 Example:
   epochgate halts --config authority.yaml
-  epochgate halts --config authority.yaml --audit audit --since 7d
+  epochgate halts --config authority.yaml --audit /var/lib/epochgate/audit --since 7d
 """
 
 
