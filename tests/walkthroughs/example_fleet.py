@@ -14,6 +14,7 @@ from tests.paths import ROOT
 from tests.walkthroughs.terminal import Terminal
 
 AUDIT = "/var/lib/epochgate/audit"
+GOVERNANCE = "state/authority-1"
 PEER_PORTS = (6379, 6380, 6381)
 REQUEST = "curl -si http://127.0.0.1:17001/v1/models"
 # Files that the example of one command writes for that of another.
@@ -86,7 +87,13 @@ class ExampleFleet:
                 f"epochgate proof verify ../proof.json --key-file {AUDIT}/log.vkey "
                 "--trust trust.json && echo ready", "ready\n",
             )  # fmt: skip
+        if re.search("audit (verify .*--governance|report)", command):
+            listed = f"epochgate audit verify {AUDIT} --governance {GOVERNANCE} --trust trust.json"
+            self.terminal.until(listed, "verdict: complete")
         values = {
+            "GOVERNANCE_FOLDER": lambda: GOVERNANCE,
+            "DIGEST_KEY_FILE": lambda: "/var/lib/epochgate/digest.key",
+            "IDS_FILE": self._decision_ids,
             "AUDIT_FOLDER|PLANNER_LOG|SEARCH_LOG": lambda: AUDIT,
             "LOG_KEY_FILE": lambda: f"{AUDIT}/log.vkey",
             "DIGEST_KEY_FILE": lambda: "/var/lib/epochgate/digest.key",
@@ -114,6 +121,10 @@ class ExampleFleet:
     def _next_trust(self):
         self.terminal.run("epochgate trust renew --out next.json && epochgate trust sign next.json")
         return "next.json"
+
+    def _decision_ids(self):
+        (self._folder / "ids.txt").write_text(self._headers["decision-id"] + "\n")
+        return "ids.txt"
 
     def _halt(self):
         return re.search(r"halt_id: (\w+)", self.terminal.run("epochgate halt --reason test"))[1]
