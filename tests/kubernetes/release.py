@@ -67,7 +67,7 @@ class Release:
         if self.values is None:
             return
         self.cluster.helm("uninstall", NAME, "--namespace", NAMESPACE, "--ignore-not-found")
-        for name in self.secrets():
+        for name in (*self.secrets(), "epochgate-digest-key"):
             self.cluster.api.delete("Secret", name, NAMESPACE)
         self.cluster.wait_for_policies()
         self.values = None

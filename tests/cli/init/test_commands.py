@@ -131,7 +131,7 @@ def test_each_pod_in_kubernetes_gets_the_files_that_it_names(run, tmp_path, peer
         if one["kind"] in ("Deployment", "StatefulSet")
         for volume in one["spec"]["template"]["spec"]["volumes"]
         for kind in ("configMap", "secret")
-        if (source := volume.get(kind)) and not source.get("optional")
+        if (source := volume.get(kind)) and source.get("secretName") != "epochgate-parent"
     }
     assert used == set(generated)
     assert "image: epochgate" not in "".join(texts)

@@ -7,12 +7,14 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+import yaml
 
 from sidecar import clock
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import verifier
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.cursor import Cursor
+from sidecar.cli.cluster.release import DIGEST_KEY
 from sidecar.config.sections import Audit, Sink, WitnessAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
@@ -27,6 +29,7 @@ from sidecar.processes.start_error import StartError
 from sidecar.signer import FileSigner
 from sidecar.telemetry import logs
 from tests import builders
+from tests.paths import ROOT
 
 KEY = FileSigner(b"k" * 32)
 ORIGIN = "epochgate/test/chat-worker-0"
@@ -222,3 +225,9 @@ def test_a_pod_starts_with_or_without_the_shared_digest_key(
     keys = audit_log.load_keys(SimpleNamespace(state_dir=tmp_path, audit=Audit(tmp_path)))
     assert (keys.has_own_digest_key, keys.digest_key != b"\xab" * 32) == (is_own, is_own)
     assert (keys.digest_problem is not None) == (content == "")
+
+
+def test_the_chart_mounts_the_credentials_where_the_sidecar_looks_for_the_digest_key() -> None:
+    gate = yaml.safe_load((ROOT / "deploy/helm/files/pod.yaml").read_text())["gate"]
+    folders = {mount["name"]: mount["mountPath"] for mount in gate["volumeMounts"]}
+    assert Path(folders["epochgate-credentials"], DIGEST_KEY) == audit_log.POD_DIGEST_KEY
