@@ -7,6 +7,7 @@ the verdict is `not provable`. A loss that lies outside the period is a remark.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from sidecar.audit.read.verifier import VerificationReport
 from sidecar.audit_report.logs.listing import ListedLog
 from sidecar.audit_report.logs.log_reader import Hole, LogReader
 from sidecar.audit_report.logs.remembered import Remembered
@@ -17,7 +18,17 @@ from sidecar.authority.evidence.instance_history import MARGIN_MS
 
 Compared = Sequence[tuple[Remembered, Comparison]]
 
+_BROKEN_LINK = "prev is not the digest of the previous record"
 _COPY_AGAIN = "If the sidecar is running, copy the log again"
+
+
+def is_broken_link(report: VerificationReport) -> bool:
+    """Return whether the fault is only that a record has the wrong digest of the one before.
+
+    The chain cannot tell which of the two was changed. An edit usually shows at the next record.
+    """
+    fault = report.fault
+    return fault is not None and report.records > 0 and _BROKEN_LINK in fault.why
 
 
 def option_time(wall_ms: int) -> str:
@@ -69,6 +80,8 @@ class GivenLog:
         for copy, report in zip(reader.log.copies, reader.reports, strict=True):
             if (fault := report.fault) is not None:
                 record = "" if fault.index is None else f" at record {fault.index}"
+                if is_broken_link(report):
+                    record = f" at record {report.size - 1} or {report.size}"
                 text = (
                     f"The log in {copy.shown} was changed or is damaged{record} ({fault.where}: "
                     f"{fault.why}). Keep the folder as evidence, and look for another copy."

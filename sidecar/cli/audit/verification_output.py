@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from sidecar.audit.read.verifier import VerificationReport
+from sidecar.audit_report.logs.log_findings import is_broken_link
 from sidecar.audit_report.logs.section import Finding, Log, Requests, Section
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.wording import counted
@@ -87,6 +88,11 @@ def _folder_lines(
     if (fault := report.fault) is not None:
         index = "" if fault.index is None else f"record {fault.index}, "
         yield "wrong", f"{index}{fault.where}: {fault.why}"
+    if is_broken_link(report):
+        yield (
+            "",
+            f"so record {report.size - 1} was changed, or the field prev of record {report.size}",
+        )
     if log is not None and log.folders[0] == folder:
         yield from _log_lines(log)
     elif log is not None:

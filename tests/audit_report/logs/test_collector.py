@@ -88,6 +88,7 @@ def test_records_after_an_edited_one_are_still_counted(fleet):
     file.write_bytes(file.read_bytes().replace(b"/v1/chat", b"/v1/chit", 1))
     section = fleet.check(25)
     assert reasons(section) == ["not complete", "damaged"]
+    assert "at record 1 or 2 (" in section.reasons[0].text
     assert section.requests.permitted == 2
 
 
