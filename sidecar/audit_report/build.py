@@ -17,7 +17,7 @@ from sidecar.audit_report.record_ref import RecordRef
 from sidecar.audit_report.request import Progress, Request, of_log
 from sidecar.audit_report.requirements import record_evidence, results
 from sidecar.audit_report.stops import section as stops
-from sidecar.audit_report.subject import person_report
+from sidecar.audit_report.subject_proofs import person_report
 from sidecar.core.log.record import Record, StateChangeRecord
 
 

@@ -2,14 +2,14 @@
 
 from pathlib import Path
 
-from sidecar.audit_report import build
+from sidecar.audit_report import build, outputs
 from sidecar.audit_report.document import Report
-from sidecar.audit_report.filing import checksums, collect, layout, outputs, staging, stored
+from sidecar.audit_report.filing import checksums, collect, layout, staging, stored
 from sidecar.audit_report.filing.collect import Inputs
 from sidecar.audit_report.governance import NoGovernanceError
 from sidecar.audit_report.logs.remembered import RememberedError
 from sidecar.audit_report.request import Progress, ReportError, Request, no_progress
-from sidecar.audit_report.subject import search
+from sidecar.audit_report.subject_proofs import search
 
 __all__ = ["Inputs", "make"]
 

@@ -1,1 +1,1 @@
-"""The folder of a report: its files, their digests, and how it is written and checked."""
+"""The folder of a report: the names of its files, their digests, and how it is filled."""

@@ -1,1 +1,1 @@
-"""The report about one person."""
+"""The section that lists the requests of one person."""

@@ -14,8 +14,9 @@ from click.core import ParameterSource
 
 from sidecar import __version__, clock, escape
 from sidecar.audit.subjects.digest import KeyedDigest
+from sidecar.audit_report import check
 from sidecar.audit_report.document import Summary
-from sidecar.audit_report.filing import check, checksums, layout
+from sidecar.audit_report.filing import checksums, layout
 from sidecar.audit_report.make import Inputs, make
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Progress, ReportError, Request

@@ -4,7 +4,8 @@ import shutil
 
 import pytest
 
-from sidecar.audit_report.filing import check, differences
+from sidecar.audit_report import check
+from sidecar.audit_report.filing import differences
 from sidecar.audit_report.request import ReportError
 from sidecar.core.objects.trust import Revoked
 from tests import builders

@@ -11,9 +11,9 @@ from typing import Literal
 import msgspec
 
 from sidecar import __version__
-from sidecar.audit_report import build
+from sidecar.audit_report import build, outputs
 from sidecar.audit_report.document import Report, Summary
-from sidecar.audit_report.filing import checksums, differences, layout, outputs, stored
+from sidecar.audit_report.filing import checksums, differences, layout, stored
 from sidecar.audit_report.governance import Governance, NoGovernanceError
 from sidecar.audit_report.logs.remembered import RememberedError
 from sidecar.audit_report.request import Progress, ReportError, no_progress

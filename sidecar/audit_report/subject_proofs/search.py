@@ -27,7 +27,7 @@ from sidecar.audit_report.logs.copies import LogCopies
 from sidecar.audit_report.logs.section import Section as Logs
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Progress, ReportError, Request, of_log
-from sidecar.audit_report.subject.subtree_roots import SubtreeRoots
+from sidecar.audit_report.subject_proofs.subtree_roots import SubtreeRoots
 from sidecar.core import canonical
 from sidecar.core.log import proof_bundle
 from sidecar.core.log.note import NoteKey

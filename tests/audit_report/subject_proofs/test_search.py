@@ -4,9 +4,9 @@ import pytest
 
 from sidecar.audit.format.log_start import UNPRUNED, LogStart, SegmentBoundary
 from sidecar.audit.subjects import digest
-from sidecar.audit_report.filing import check
+from sidecar.audit_report import check
 from sidecar.audit_report.request import ReportError
-from sidecar.audit_report.subject.subtree_roots import SubtreeRoots
+from sidecar.audit_report.subject_proofs.subtree_roots import SubtreeRoots
 from sidecar.core.log import merkle, proof, proof_bundle
 from sidecar.core.log.record import MODEL_ANNOTATION
 from tests.audit_report.logs.fleet import MINUTE, Fleet, prune
