@@ -11,9 +11,9 @@ from sidecar.audit.format import segments
 from sidecar.audit.read import journal_set
 from sidecar.audit.store import listing
 from sidecar.audit.store.listing import Summary
-from sidecar.cli.audit.query import TIME
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
 from sidecar.cli.options.journal_options import MB, format_time
+from sidecar.cli.options.period_options import TIME
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.reason import ProtocolError
