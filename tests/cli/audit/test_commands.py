@@ -126,7 +126,7 @@ def test_tail_shows_changes_of_state(folder: Path) -> None:
         "stop", {"why": "SIGTERM"}, builders.now()
     )
     journal.close()
-    assert call("tail", folder, "-n", 1).stdout.endswith('Z stop {"why": "SIGTERM"}\n')
+    assert call("tail", folder, "-n", 1).stdout.endswith("Z stop why=SIGTERM\n")
 
 
 def test_tail_as_json_gives_the_records_themselves(folder: Path) -> None:
@@ -159,7 +159,7 @@ def test_tail_follows_what_is_appended(folder: Path) -> None:
         assert child.stdout is not None
         assert child.stdout.readline().endswith("-4\n")
         journals.make_recorder(journal, Gate()).record_state_change("stop", {}, builders.now())
-        assert child.stdout.readline().endswith("stop {}\n")
+        assert child.stdout.readline().endswith("stop\n")
         child.terminate()
     journal.close()
 
