@@ -60,7 +60,7 @@ def render(section: Section, replay: Replay | None, numbers: LogNumbers) -> Html
             _reasons("Why requests were denied", "denied_by_reason", section, numbers),
             _reasons("What observe mode let through", "observed_by_reason", section, numbers),
             _models(section, numbers),
-            replay and _replay(replay),
+            replay is not None and _replay(replay),
         ],
         bool(section.not_recorded) and parts.heading("What no count contains"),
         parts.bullets(section.not_recorded),
@@ -75,7 +75,7 @@ def _details(section: Section, numbers: LogNumbers) -> list[tuple[int, Tone, str
         (total.failed, "plain", "failed", "Permitted, and then the service or the gate failed."),
         (total.late, "warning", "late", [
             "Permitted, but sent to the service after the lease had expired.",
-            late and [" The first is in ", numbers.record(late), "."],
+            late is not None and [" The first is in ", numbers.record(late), "."],
         ]),
         (total.without_outcome, "plain", "no outcome",
          "Permitted, and still running or interrupted. The service may have received them."),

@@ -42,7 +42,9 @@ def _enforcement(word: str) -> Html:
 
 
 def _epoch(epoch: GovernedEpoch) -> Html:
-    until = ", no end recorded" if epoch.until_ms is None else [" to ", parts.time(epoch.until_ms)]
+    until: Content = ", no end recorded"
+    if epoch.until_ms is not None:
+        until = (" to ", parts.time(epoch.until_ms))
     decisions: Content = "none in the period"
     if epoch.first_decision_ms is not None and epoch.last_decision_ms is not None:
         decisions = [
@@ -99,7 +101,7 @@ def _document(document: Document | None) -> Content:
 
 def models(digests: Mapping[str, str]) -> Content:
     """Return the names and digests of model files."""
-    return parts.lines(*([name, " ", parts.digest(digests[name])] for name in sorted(digests)))
+    return parts.lines(*((name, " ", parts.digest(digests[name])) for name in sorted(digests)))
 
 
 def _entry(entry: ServiceEntry) -> list[Content]:

@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from sidecar.audit_report.logs.section import Finding, Log, RecordPlace, Section
+from sidecar.audit_report.logs.section import Compared, Finding, Log, RecordPlace, Section
 from sidecar.audit_report.page import parts, words
 from sidecar.audit_report.page.markup import Content, Html, element
 from sidecar.audit_report.page.parts import LogNumbers, Tone
@@ -112,7 +112,11 @@ def _row(numbered: tuple[int, Log]) -> list[Content]:
 
 
 def _place(place: RecordPlace | None) -> Content:
-    return place and [parts.time(place.time_ms), " ", parts.small(f"no.\xa0{place.index}")]
+    return place is not None and [
+        parts.time(place.time_ms),
+        " ",
+        parts.small(f"no.\xa0{place.index}"),
+    ]
 
 
 def _details(logs: list[tuple[int, Log]]) -> Content:
@@ -141,15 +145,16 @@ def _checkpoint(log: Log) -> Content:
     )  # fmt: skip
 
 
+def _comparison(one: Compared) -> Content:
+    what = f"{one.source}: {one.kind} of {words.plural(one.size, 'record')}, "
+    return [what, element("b", None, one.result)]
+
+
 def _confirmations(log: Log) -> Content:
     more = log.compared_count - len(log.compared)
     return parts.lines(
         *(f"Witness {w.name} signed {words.plural(w.size, 'record')}." for w in log.witnesses),
         not log.witnesses and "No witness.",
-        *(
-            [f"{one.source}: {one.kind} of {words.plural(one.size, 'record')}, ",
-             element("b", None, one.result)]
-            for one in log.compared
-        ),
+        *map(_comparison, log.compared),
         more > 0 and parts.small(words.plural(more, "further comparison")),
     )  # fmt: skip

@@ -29,17 +29,17 @@ def render(report: Report) -> str:
     """Return the page. The same report always gives the same text."""
     numbers = parts.LogNumbers(log.name for log in logs.in_order(report.logs)[: logs.LOGS_MAX])
     replay = report.governed.replay if report.subject is None else None
-    sections: dict[int, Html | None] = {
+    sections: dict[int, Content] = {
         1: logs.render(report.logs, numbers),
         2: governed.render(report.governed),
         3: decisions.render(report.decisions, replay, numbers),
-        4: report.stops and stops.render(report.stops, numbers),
-        5: report.changes and changes.render(report.changes, numbers),
+        4: report.stops is not None and stops.render(report.stops, numbers),
+        5: report.changes is not None and changes.render(report.changes, numbers),
         6: limits.render(report.not_proved, numbers),
-        7: report.requirements and requirements.render(report.requirements, numbers),
+        7: report.requirements is not None and requirements.render(report.requirements, numbers),
     }
-    links = [
-        report.subject and element("a", {"href": "#person"}, subject.TITLE),
+    links: list[Content] = [
+        report.subject is not None and element("a", {"href": "#person"}, subject.TITLE),
         *(
             element("a", {"href": f"#section-{number}"}, f"{number} {parts.TITLES[number]}")
             for number, section in sections.items()
@@ -49,7 +49,7 @@ def render(report: Report) -> str:
     content: list[Content] = [
         summary.render(report),
         element("nav", {"aria-label": "Contents"}, element("b", None, "Contents"), links),
-        report.subject and subject.render(report.subject),
+        report.subject is not None and subject.render(report.subject),
         timeline.render(report, numbers),
         summary.all_findings(report.summary),
         sections.values(),

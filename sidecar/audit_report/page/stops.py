@@ -69,7 +69,7 @@ def _stop(stop: Stop, numbers: LogNumbers) -> Html:
         parts.heading([f"{stop.kind.capitalize()} of ", parts.time(stop.began_at), " ", state]),
         parts.facts(
             ("Scope", "all requests" if stop.scope == "global" else stop.scope),
-            ("Ordered", stop.halt and _order(stop.halt)),
+            ("Ordered", stop.halt is not None and _order(stop.halt)),
             *(("Cleared", _order(clear)) for clear in stop.clears),
             (
                 "Stopped",
@@ -89,25 +89,27 @@ def _stop(stop: Stop, numbers: LogNumbers) -> Html:
 
 
 def _order(order: Order) -> Content:
-    signers = order.signed_by and ["Signed by ", element("bdi", None, str(order.signed_by))]
+    signers: Content = parts.label("signatures not checked", "open")
+    if order.signed_by is not None:
+        signers = ["Signed by ", element("bdi", None, str(order.signed_by))]
     recorded: Content = "No governance log of an authority contains this order."
     if order.recorded_at is not None:
         recorded = ["An authority recorded it at ", parts.time(order.recorded_at), "."]
     return parts.lines(
         [parts.time(order.issued_at), ", reason given: ", parts.quote(order.reason)],
-        signers or parts.label("signatures not checked", "open"),
+        signers,
         parts.small("Says it is ", parts.quote(order.says_it_is), ". ", recorded),
     )
 
 
 def _effect(effect: Effect, numbers: LogNumbers) -> list[Content]:
     counts = effect.counts
-    cleared = effect.cleared and parts.small(f"clear: record\xa0{effect.cleared.record}")
+    cleared = "" if effect.cleared is None else f"clear: record\xa0{effect.cleared.record}"
     return [
         parts.lines(numbers.log(effect.log), effect.note and parts.small(effect.note)),
         _moment(effect.obeyed),
         None if effect.delay_ms is None else words.duration(effect.delay_ms),
-        [_moment(effect.resumed), effect.resumed is None and parts.lines(cleared)],
+        [_moment(effect.resumed), effect.resumed is None and parts.lines(parts.small(cleared))],
         parts.count(counts.refused),
         parts.count(counts.cut),
         parts.count(

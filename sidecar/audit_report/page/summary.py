@@ -105,5 +105,5 @@ def _table(findings: Sequence[Finding], most: int | None, not_stored: int) -> Co
 
 def _answer(row: tuple[str, questions.Answer]) -> list[Content]:
     question, (word, tone, text, section) = row
-    result = word and [parts.label(word + "." * (tone == "plain"), tone), " "]
+    result: Content = word and [parts.label(word + "." * (tone == "plain"), tone), " "]
     return [question, [result, text], section is not None and parts.section_link(section)]

@@ -71,12 +71,12 @@ def render(report: Report, numbers: LogNumbers) -> Content:
     )
     named = [_epoch(axis, e.seq, (e.from_ms, e.until_ms)) for e in epochs[:1000]]
     modes = [*_bars(axis, unknown, "open"), *_bars(axis, observed, "observed")]
-    rows = [
+    rows: list[Content] = [
         _scale(axis),
         _requests(axis, report.decisions.timeline),
         _row(axis, "Epochs", words.plural(len(epochs), "epoch"), named),
         _row(axis, "Observe mode", f"in {words.plural(len(observed), 'epoch')}", modes),
-        report.stops
+        report.stops is not None
         and _row(axis, "Stops", words.plural(len(stops), "stop"), _bars(axis, stops, "stop")),
         *_log_rows(axis, report, numbers),
     ]
@@ -205,7 +205,7 @@ def _log_rows(axis: _Axis, report: Report, numbers: LogNumbers) -> Iterator[Html
     listed = [log for log in listed if log.first or log.verdict != "complete"]
     for log in listed[:LOG_ROWS_MAX]:
         word, tone = logs.state(log)
-        result = tone != "plain" and [parts.label(word, tone), " "]
+        result: Content = tone != "plain" and [parts.label(word, tone), " "]
         name = [
             numbers.log(log.name),
             " ",

@@ -77,7 +77,7 @@ def progress(job: Job, now_ms: int) -> web.Response:
         return response
     assert job.archive is not None
     size_mb = max(os.fstat(job.archive.fileno()).st_size / 1e6, 0.1)
-    link = {"class": "button", "href": f"api/report?id={job.id}", "download": True}
+    link = {"class": "button", "href": f"api/report?id={job.id}", "download": f"{job.name}.zip"}
     after = (
         "Unpack the file and open report.html. The folder contains whole audit records, so pass it "
         f"only to people who may read them. The console keeps it for {KEEP_S // 60} minutes."
