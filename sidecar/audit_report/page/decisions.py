@@ -141,6 +141,8 @@ def _models(section: Section, numbers: LogNumbers) -> Content:
             parts.lines(
                 "all further models" if row.is_rest else name,
                 parts.small("first: ", numbers.record(row.first)),
+                bool(row.not_verified)
+                and (parts.count(row.not_verified, "warning"), " not verified"),
             ),
             parts.lines(
                 "none" if row.epoch is None else f"Epoch {row.epoch}",

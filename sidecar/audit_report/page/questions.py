@@ -144,9 +144,10 @@ def _what_answered(report: Report) -> Answer:
     policies = len({row.policy_sha256 for row in rows if row.policy_sha256})
     versions = listed(log.version for log in report.logs.logs if log.version)
     gates = f"Epochgate {versions}" if versions else "The gates"
-    return Answer(
-        "", "plain", f"{text}. {gates} applied {plural(policies, 'policy', 'policies')}.", 3
-    )
+    text += f". {gates} applied {plural(policies, 'policy', 'policies')}."
+    if doubtful := sum(row.not_verified for row in rows):
+        text += f" {plural(doubtful, 'of these records is', 'of these records are')} not verified."
+    return Answer("", "plain", text, 3)
 
 
 def _approvers(report: Report) -> Answer:

@@ -15,6 +15,7 @@ _TERMS = (
     "sees signed statements that contradict each other. *Signed by* is what the signatures prove. "
     "*Says it is* is a name that somebody typed, which nothing proves."
 )
+_VOID = "Its keys were revoked later, so gates that start after that obey the halt again."
 
 
 def render(section: Section, numbers: LogNumbers) -> Html:
@@ -98,6 +99,7 @@ def _order(order: Order) -> Content:
     return parts.lines(
         [parts.time(order.issued_at), ", reason given: ", parts.quote(order.reason)],
         signers,
+        order.is_void and (parts.label("void", "warning"), " ", _VOID),
         parts.small("Says it is ", parts.quote(order.says_it_is), ". ", recorded),
     )
 

@@ -1,7 +1,7 @@
 """The section of a report about one person: each of their requests."""
 
 from sidecar.audit_report.page import parts, words
-from sidecar.audit_report.page.markup import Content, Html, element
+from sidecar.audit_report.page.markup import Content, Html, element, joined
 from sidecar.audit_report.subject.section import Section, SubjectRequest
 from sidecar.core.reason import BY_CODE
 
@@ -9,7 +9,7 @@ REQUESTS_MAX = 5000
 TITLE = "Requests of this person"
 
 _TERMS = (
-    "The logs do not contain the name of the person, but a *subject digest*: a fingerprint that "
+    "A record does not say who asked by name, but by a *subject digest*: a fingerprint that "
     "the operator calculates from the name with a secret key. A *proof* is a file that shows that "
     "a record is part of a signed log, without showing the records of other people. It cannot show "
     "that no record was left out."
@@ -25,7 +25,7 @@ def render(section: Section) -> Html:
     if section.without_subject:
         unnamed = words.plural(section.without_subject, "request does", "requests do")
         lead += f" {unnamed} not say who asked, and could be from this person too."
-    headings = ("<Time", "Request", "Decision", "Rules", "Proof")
+    headings = ("Time", "Request", "Decision", "Proof")
     return element(
         "section",
         {"id": "person"},
@@ -40,29 +40,31 @@ def render(section: Section) -> Html:
 def _row(request: SubjectRequest) -> list[Content]:
     reason = BY_CODE.get(request.reason or "")
     is_observed = request.decision not in ("permitted", "denied")
-    end = request.end + (f", status {request.status}" if request.status else "")
+    end = request.end + (f", status\xa0{request.status}" if request.status else "")
     why = f"{reason.title} ({reason.code})" if reason else request.reason
     proof = parts.label("verified", "plain")
+    rules = (
+        "no epoch" if request.epoch is None else f"epoch {request.epoch}",
+        request.rule and f"rule {request.rule}",
+        request.end != "denied" and end,
+    )
+    # The proof of the outcome is in the same folder as that of the decision.
+    files = (*request.proofs[:1], *(file.rpartition("/")[2] for file in request.proofs[1:]))
+    model = request.requested_model and f"model {request.requested_model}"
     return [
         parts.time(request.at_ms),
         parts.lines(
             parts.code(f"{request.method} {request.path}"),
-            request.requested_model and parts.small("model ", parts.code(request.requested_model)),
-            parts.small("ID ", parts.code(request.decision_id)),
+            parts.small(joined([model, f"ID\xa0{request.decision_id}"])),
         ),
         parts.lines(
             parts.label(request.decision, "warning" if is_observed else "plain"),
             why and parts.small(why),
-            request.end != "denied" and parts.small(end),
-        ),
-        parts.lines(
-            "no epoch" if request.epoch is None else f"Epoch {request.epoch}",
-            request.rule and parts.small(f"rule {request.rule}"),
-            request.policy_sha256 and parts.small("policy ", parts.digest(request.policy_sha256)),
+            parts.small(joined(rules)),
         ),
         parts.lines(
             proof if request.is_proved else parts.label("not proved", "fault"),
             request.problem and parts.small(request.problem),
-            *(parts.small(parts.code(file)) for file in request.proofs),
+            parts.small(joined(files)),
         ),
-    ]  # fmt: skip
+    ]

@@ -206,7 +206,7 @@ def _log_rows(axis: _Axis, report: Report, numbers: LogNumbers) -> Iterator[Html
     for log in listed[:LOG_ROWS_MAX]:
         word, tone = logs.state(log)
         result: Content = tone != "plain" and [parts.label(word, tone), " "]
-        name = [
+        name: Content = [
             numbers.log(log.name),
             " ",
             result,

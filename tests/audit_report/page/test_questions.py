@@ -85,6 +85,13 @@ def test_an_epoch_without_enough_checked_signatures_is_not_called_approved(thres
     assert answer(report, "Who approved").word == "Not provable"
 
 
+def test_the_answer_about_models_says_how_many_of_its_records_are_not_verified():
+    report = samples.eventful()
+    models = (replace(report.decisions.models[0], not_verified=5),)
+    report = replace(report, decisions=replace(report.decisions, models=models))
+    assert "5 of these records are not verified." in answer(report, "Which model").text
+
+
 def test_those_who_stopped_and_resumed_are_named_by_their_keys_and_not_by_what_they_typed():
     text = answer(samples.eventful(), "Who stopped").text
     assert f"Halted by {samples.ADA}. Cleared by {samples.ADA} and {samples.BOB}." in text
