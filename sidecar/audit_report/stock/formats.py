@@ -189,8 +189,11 @@ class Log:
             index, record = self.size, None
             with suppress(ValueError):
                 record = json.loads(line)
-            if not isinstance(record, dict) or (record["seq"], record["prev"]) != (index, prev):
-                faults.append(f"record {index} or the one before it was changed, added or removed")
+            if not isinstance(record, dict) or record["seq"] != index:
+                faults.append(f"record {index} was changed, removed or moved")
+            elif record["prev"] != prev:
+                link = f"record {index - 1} was changed, or the link to it in record {index}"
+                faults.append(link if index else "record 0 was changed")
             elif index == base.get("record") and not (
                 record["type"] == "prune" and pruning.items() <= record["detail"].items()
             ):

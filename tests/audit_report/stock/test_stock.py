@@ -175,7 +175,7 @@ def test_edited_records_policies_and_signatures_are_named(fleet, folder):
             drop_signature(file)
     fleet.assert_fails(
         folder, f"{one.name}: record 4 ", f"{pruned.name}: record 13 does not confirm",
-        f"{three.name}: the first 15 records do not match", "governance/1/governance: record 1 ",
+        f"{three.name}: the first 15 records do not match", "governance: record 0 was changed, or",
         "policies/.*digest is not its name", "epochs/2.json: too few keys", "signed/.*too few keys",
     )  # fmt: skip
     assert fleet.run(SUMS, folder).returncode == 1

@@ -157,10 +157,12 @@ def test_tail_follows_what_is_appended(folder: Path) -> None:
     command = [sys.executable, "-m", "sidecar", "audit", "tail", str(folder), "-n", "1", "-f"]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as child:
         assert child.stdout is not None
-        assert child.stdout.readline().endswith("-4\n")
-        journals.make_recorder(journal, Gate()).record_state_change("stop", {}, builders.now())
-        assert child.stdout.readline().endswith("stop\n")
-        child.terminate()
+        try:
+            assert child.stdout.readline().endswith("-4\n")
+            journals.make_recorder(journal, Gate()).record_state_change("stop", {}, builders.now())
+            assert child.stdout.readline().endswith("stop\n")
+        finally:
+            child.terminate()  # it never ends by itself
     journal.close()
 
 
