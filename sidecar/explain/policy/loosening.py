@@ -6,9 +6,8 @@ from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.explain.policy.differences import Change
 from sidecar.explain.policy.effect import Effect
 from sidecar.explain.policy.epoch_differences import compare_epochs
-from sidecar.fleet_view.names import list_names
 
-VALUE_MAX = 120  # characters of an old or a new value
+VALUE_MAX = 120  # characters of a value, or of a list of services
 
 
 class Loosening(NamedTuple):
@@ -32,7 +31,7 @@ class Loosening(NamedTuple):
     def __str__(self) -> str:
         """Return a text such as `policy of chat: mode added: observe`."""
         change = self.change
-        owner = f" of {list_names(self.services)}" if self.services else ""
+        owner = f" of {_cut(', '.join(self.services))}" if self.services else ""
         values = " -> ".join(_cut(value) for value in (change.before, change.after) if value)
         return f"{self.part}{owner}: {change.where} {change.what}: {values}".removesuffix(": ")
 
