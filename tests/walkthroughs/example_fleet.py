@@ -96,7 +96,6 @@ class ExampleFleet:
             "IDS_FILE": self._decision_ids,
             "AUDIT_FOLDER|PLANNER_LOG|SEARCH_LOG": lambda: AUDIT,
             "LOG_KEY_FILE": lambda: f"{AUDIT}/log.vkey",
-            "DIGEST_KEY_FILE": lambda: "/var/lib/epochgate/digest.key",
             "AUTHORITY_URL": lambda: "http://127.0.0.1:17013",
             "MODEL_FOLDER": lambda: "policies",
             "DECISION_ID": lambda: self._headers["decision-id"],

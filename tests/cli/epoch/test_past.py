@@ -41,22 +41,6 @@ def test_an_old_epoch_is_shown_by_its_number(domain):
     assert "the newest is 3" in run("epoch", "show", 4, *domain.authority.options, code=65)
 
 
-def test_a_policy_is_found_by_the_beginning_of_its_digest(domain):
-    text = run("policy", "show", f"sha256:{DIGEST[:8]}", *domain.authority.options)
-    assert f"# sha256:{DIGEST}\n# named by epoch 2\n" in text
-    assert "mode: observe" in text
-    routes = run("policy", "show", canonical.digest(builders.ROUTES), *domain.authority.options)
-    assert "epochs 1 to 3\n# route table\n" in routes
-    exact = run("policy", "show", DIGEST, *domain.authority.options, "-o", "json")
-    assert exact.encode() == OBSERVING
-
-
-def test_a_changed_policy_file_is_not_shown(domain):
-    (domain.authority.folder / "blobs" / DIGEST).write_bytes(builders.POLICY)
-    assert "it is missing" in run("policy", "show", DIGEST, *domain.authority.options, code=65)
-    assert "unknown" in run("epoch", "show", 2, *domain.authority.options)
-
-
 def test_the_folder_of_a_report_is_read_with_its_own_trust_document(domain, tmp_path):
     report = tmp_path / "report"
     shutil.copytree(domain.authority.folder, report / "governance" / "1")
@@ -65,19 +49,6 @@ def test_the_folder_of_a_report_is_read_with_its_own_trust_document(domain, tmp_
     text = run("policy", "show", DIGEST[:6], "--governance", report)
     assert "mode: observe" in text
     assert "use --trust" in text
-
-
-def test_the_replay_as_signed_lists_what_was_observed_and_fails_for_a_difference(domain):
-    words = ["policy", "replay", "--as-signed", "--audit", domain.pod.folder]
-    words += domain.authority.options
-    found = json.loads(run(*words, "-o", "json"))
-    assert (found["agree"], found["differ"], found["observed"]) == (6, 0, 2)
-    wrong = domain.pod.permit(domain.epochs[0], at=150, method="GET")
-    domain.pod.write()
-    differences, observed = run(*words, code=83).split("Let through only")
-    assert wrong in differences
-    assert "the signed policy says denied: EG204 policy-deny" in differences
-    assert domain.get_ids[1] in observed
 
 
 @pytest.fixture

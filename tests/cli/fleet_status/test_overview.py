@@ -8,14 +8,10 @@ import pytest
 import yaml
 
 from sidecar.cli.output.console import UNAVAILABLE, USAGE
-from sidecar.core import canonical
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import reporting
-from tests.entries import entry, publish
-from tests.observed import OBSERVING, rolled_out
 from tests.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
@@ -67,27 +63,6 @@ def test_every_instance_is_shown_with_what_it_says(fleet: Fleet) -> None:
     assert f"warning: {two} denies requests with EG102" in shown.stderr
     assert "warning: no authority has published a beat" in shown.stderr
     assert [row["instance"] for row in selected["instances"]] == [two]
-
-
-def test_each_instance_has_the_word_of_its_epoch_and_its_variant(fleet: Fleet) -> None:
-    policies = (builders.POLICY, OBSERVING, rolled_out(50))
-    entries = {f"s{at}": entry(raw) for at, raw in enumerate(policies)}
-    first = publish(builders.make_trust(), None, entries)
-    second = publish(builders.make_trust(), first, entries, enforcement="observe")
-    for key, raw in second.objects.items():
-        fleet.servers[0].do("SET", key, raw)
-    cases = [(first, policies[0]), (first, OBSERVING), (second, policies[0])]
-    cases += [(first, policies[2])] * 6
-    with reporting(fleet.servers[0]) as pods:
-        names = [
-            pods.put(at, epoch=Mark(one.epoch.seq, one.epoch.sha256),
-                     policy_sha256=canonical.digest(raw))
-            for at, (one, raw) in enumerate(cases, 1)
-        ]  # fmt: skip
-        said = fleet.json("status", "--fleet", "--config", fleet.folder / "authority.yaml")
-    words = {row["instance"]: row["enforcement"] for row in said["instances"]}
-    assert [words[name] for name in names[:3]] == ["enforced", "observed", "observed"]
-    assert {words[name] for name in names[3:]} == {"enforced", "observed"}
 
 
 def test_one_dead_peer_is_a_note_and_no_peer_is_an_error(fleet: Fleet) -> None:

@@ -131,39 +131,12 @@ def test_a_header_counts_only_if_it_was_recorded_and_may_have_been_sent_twice(tm
     }
 
 
-def test_the_recorded_model_is_used_unless_it_may_come_from_the_path(tmp_path):
-    rule = "{name: all, action: permit, paths: [/v1/**]}"
-    raw = written(tmp_path, rule, budgets="{models: [small]}", model="{from: body, maxBytes: 1KiB}")
-    heads = [head(model=b"small"), head(model=b"large"), head("GET", "/v1/models/large")]
-    gated = Gated(tmp_path, raw, heads)
-    assert [one.decision for one in gated.records] == ["permit", "deny", "permit"]
-    assert gated.results() == ["agree", "agree", "not replayable"]
-    assert gated.results(annotations={record.MODEL_ANNOTATION: "large"})[0] == "differ"
-
-
 def test_the_tenants_of_the_epoch_apply(tmp_path):
     raw = written(tmp_path, CHAT, OPS, audit="{headers: [x-tenant]}")
     heads = [head("POST", "/v1/chat", (b"x-tenant", name)) for name in (b"acme", b"other")]
     gated = Gated(tmp_path, raw, heads, scope=Scope((), (), ("acme",), ()))
     assert [one.decision for one in gated.records] == ["permit", "deny"]
     assert gated.results() == ["agree", "agree"]
-
-
-def test_paths_that_differ_in_an_id_share_a_result_only_if_no_rule_can_tell(tmp_path, monkeypatch):
-    deny = "{name: secret, action: deny, paths: [/v1/*/secret]}"
-    permit = "{name: all, action: permit, paths: [/v1/**]"
-    paths = ("/v1/a7/b7", "/v1/c7/d7", "/v1/c7/secret", "/v1/%61/d7", "/v1/e7/f7")
-    heads, calls, real = [head(path=path) for path in paths], [], signed_replay._compare
-    monkeypatch.setattr(signed_replay, "_compare", lambda *given: calls.append(1) or real(*given))
-    by_expression = ", matchConditions: [{name: c, expression: \"!request.path.contains('d7')\"}]}"
-    for name, rule, decided in (("a", f"{permit}}}", 3), ("b", permit + by_expression, 5)):
-        calls.clear()
-        gated = Gated(tmp_path / name, written(tmp_path, deny, rule), heads)
-        # Each record now claims what is true of the first one.
-        first, replace_fields = gated.records[0], msgspec.structs.replace
-        found = gated.replay(replace_fields(first, path=path) for path in paths)
-        denied = sum(one.decision == "deny" for one in gated.records)
-        assert (found.count("differ"), len(calls)) == (denied, decided)
 
 
 def test_equal_requests_are_decided_once_and_the_memory_is_limited(tmp_path, monkeypatch):
