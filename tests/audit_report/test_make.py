@@ -5,9 +5,9 @@ import shutil
 import msgspec
 import pytest
 
-from sidecar.audit_report import build, findings, not_proved, summary, wording
+from sidecar.audit_report import build, findings, not_proved, outputs, summary, wording
 from sidecar.audit_report.document import Report
-from sidecar.audit_report.filing import collect, layout, staging
+from sidecar.audit_report.filing import collect, layout, staging, stored
 from sidecar.audit_report.request import ReportError
 from tests import builders
 from tests.audit_report.builders import Pod
@@ -190,3 +190,19 @@ def test_findings_above_the_limit_are_counted(fleet, monkeypatch):
 
 def test_a_time_after_the_year_9999_is_still_written():
     assert wording.time_text(2**53) == f"{2**53} ms after 1970"
+
+
+def test_two_epochs_with_one_number_are_both_written(fleet):
+    fleet.authority.epoch = None
+    fleet.authority.issue_epoch(at=2, policy_blob=OTHER_POLICY)
+    fleet.write()
+    names = dict(outputs.files(report_of(fleet), fleet.authority.load()))
+    assert {"epochs/1.json", "epochs/1-2.json"} <= names.keys()
+
+
+def test_json_files_are_safe_to_print_and_a_large_input_is_not_read(tmp_path):
+    assert stored.json_bytes("\x9b\u202eé") == '"\\u009b\\u202eé"\n'.encode()
+    with (tmp_path / "large").open("wb") as file:
+        file.truncate(stored.SMALL_MAX_BYTES + 1)
+    with pytest.raises(ReportError, match="at most 4 MiB"):
+        stored.read_trust(tmp_path / "large")

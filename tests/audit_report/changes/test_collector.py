@@ -2,7 +2,9 @@
 
 from pathlib import Path
 
-from sidecar.audit_report.changes import collector
+from sidecar.audit_report.changes import collector, setup, trust_changes
+from sidecar.core.objects.trust import Role
+from tests import builders
 from tests.audit_report.builders import Pod
 from tests.audit_report.reports import period_of, records_of
 from tests.builders import NOW
@@ -86,3 +88,15 @@ def test_many_changes_of_one_kind_are_counted_and_do_not_displace_another_kind(m
     section = changes_of(pod)
     assert (section.counts, section.left_out) == ({"conflict": 1, "prune": 9}, 7)
     assert [change.at_ms - NOW for change in section.changes] == [0, 1, 10]
+
+
+def test_an_upgrade_does_not_show_all_settings_as_new():
+    old, new = {"version": "0.2.0"}, {"version": "0.3.0", "spec.workers": "1"}
+    assert [kind for kind, _ in setup.differences(old, new)] == ["code"]
+
+
+def test_a_trust_change_names_the_role_whose_threshold_was_lowered():
+    count, threshold = builders.ROLES[Role.EPOCH]
+    lowered = builders.trust_body(roles={**builders.ROLES, Role.EPOCH: (count, 1)})
+    (value,) = trust_changes.differences(builders.trust_body(), lowered)
+    assert (value.name, value.old, value.new) == ("epoch keys that must sign", str(threshold), "1")

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from sidecar.audit_report.decisions import collector, timeline
+from sidecar.audit_report.decisions import collector, running_models, tally, timeline
 from sidecar.audit_report.record_ref import RecordRef
 from sidecar.core.log.record import MODEL_ANNOTATION, TEST_ANNOTATION
 from tests import builders
@@ -107,3 +107,20 @@ def test_the_timeline_has_at_most_100_buckets_and_loses_no_request():
     for one in result.buckets:
         assert one.denied == sum(0 <= at - one.start_ms < result.bucket_ms for at in times)
     assert sum(one.denied for one in result.buckets) == len(times)
+
+
+def test_a_sidecar_does_not_get_the_models_of_another_one():
+    measured = running_models.RunningModels()
+    measured.add("epochgate/prod/chat-1", 5, (("big", "digest"),))
+    assert measured.of_worker("epochgate/prod/chat-1-worker-3", 4) == ((), 5)
+    assert measured.of_worker("epochgate/prod/chat-2-worker-3", 6)[0] == ()
+
+
+def test_the_reason_code_of_a_newer_version_is_counted_with_its_earliest_record():
+    tallies = []
+    for at in (2, 1):
+        place = RecordRef("log", at)
+        denied = {"EG999": tally.ReasonTally(at, place, 1)}
+        tallies.append(tally.Tally(place, at, at, requests=1, denied=denied))
+    (reason,) = tally.add_up(tallies).denied_by_reason
+    assert (reason.name, reason.count, reason.first.seq) == ("unknown", 2, 1)

@@ -5,9 +5,10 @@ import json
 import pytest
 
 from sidecar.audit_report.record_ref import RecordRef
+from sidecar.audit_report.requirements import record_evidence
 from sidecar.explain.requirements import ITEMS
 from tests.audit_report.logs.fleet import MINUTE, Fleet
-from tests.audit_report.reports import replace_in, report_of
+from tests.audit_report.reports import period_of, records_of, replace_in, report_of
 from tests.builders import DOMAIN, NOW
 
 
@@ -80,3 +81,15 @@ def test_records_alone_show_an_item_in_part_with_their_numbers(fleet):
     assert (rows["3.1"].result, rows["3.1"].records) == ("in part", (RecordRef(pod.origin, 3),))
     assert rows["9.3"].result == rows["4.6"].result == "not tested"
     assert "held" not in {row.result for row in rows.values()}
+
+
+def test_a_record_of_a_damaged_log_or_after_the_checkpoint_shows_nothing(fleet):
+    pod, first = fleet.pods[0], record_evidence.FirstRecords(period_of())
+    pod.add("sync", at=1)
+    size, shown = len(pod.lines), []
+    for signed_size, is_verified in ((size, False), (size - 1, True), (size, True)):
+        first.begin_log(pod.origin, signed_size)
+        first.add(records_of(pod)[-1])
+        first.end_log(is_verified=is_verified)
+        shown.append(len(list(first.evidence())))
+    assert shown == [0, 0, 1]

@@ -6,6 +6,7 @@ from sidecar.audit.format.log_start import UNPRUNED, LogStart, SegmentBoundary
 from sidecar.audit.subjects import digest
 from sidecar.audit_report import check
 from sidecar.audit_report.request import ReportError
+from sidecar.audit_report.subject_proofs import person_report
 from sidecar.audit_report.subject_proofs.subtree_roots import SubtreeRoots
 from sidecar.core.log import merkle, proof, proof_bundle
 from sidecar.core.log.record import MODEL_ANNOTATION
@@ -107,3 +108,11 @@ def test_warns_of_requests_without_a_subject_and_of_a_key_that_cannot_be_checked
     without_subject, unknown_key = (finding.text for finding in summary.findings)
     assert "No subject is recorded for 6 of the 11 requests" in without_subject
     assert "With another key, the search finds nothing" in unknown_key
+
+
+def test_the_valid_proof_of_another_person_is_refused(fleet):
+    assert report_of(fleet, subject=[ADA]).not_proved[0] == person_report.ONLY_PROOFS
+    folder = fleet.folder / "report"
+    replace_in(folder / "request.json", ADA.value.encode(), BOB.value.encode())
+    write_sums_again(folder)
+    assert "is no request of this person" in check.check(folder, None).differences[0]
