@@ -13,7 +13,6 @@ from sidecar.audit.write.disk_usage import DiskUsage
 from sidecar.cli.audit.search import Search, search_options
 from sidecar.cli.options.common_options import text_output_option
 from sidecar.cli.options.journal_options import MB, format_record, format_time
-from sidecar.cli.options.period_options import TIME as TIME  # noqa: PLC0414
 from sidecar.cli.output import console
 from sidecar.cli.output.console import print_json, table
 from sidecar.cli.output.state_changes import quote, reason_name

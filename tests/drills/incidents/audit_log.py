@@ -99,6 +99,6 @@ def a_halt_is_cleared_and_reviewed(fleet):
     fleet.repair(lambda: fleet.command("clear", halt_id, "--reason", "replaced", "--by", "bob"))
     fleet.expect_serving()
     output = fleet.follow_runbook(HALT_ID=halt_id)
-    assert re.search(rf'clear .*"clears": "{halt_id}".*"requested_by": "bob"', output), output
+    assert re.search(rf'clear of {halt_id} .*says it is: "bob"', output), output
     cut = stream.getheader("x-epochgate-decision-id")
     assert re.search(rf"outcome abort EG901 .* id={cut}\n", output), output
