@@ -1,5 +1,6 @@
 """`epochgate conformance --against` inspects a running sidecar and changes nothing."""
 
+import asyncio
 import json
 
 import pytest
@@ -12,6 +13,15 @@ from sidecar.core.log.record import TEST_ANNOTATION
 from sidecar.explain import requirement_results
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
+
+
+@pytest.fixture(autouse=True)
+def open_gate(deployment):
+    async def wait():
+        async with deployment.connected():
+            await deployment.wait_until_open()
+
+    asyncio.run(wait())
 
 
 def test_a_gate_that_routes_every_path_is_not_called_broken(deployment, monkeypatch):

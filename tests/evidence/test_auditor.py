@@ -156,8 +156,7 @@ def test_the_report_names_observe_mode_and_what_it_let_through(sound):
     assert words == ["enforced", "enforced", "observed", "enforced"]
     assert [one["counts"]["observed"] for one in sound["decisions"]["epochs"]] == [0, 0, 2, 0]
     assert sound["governed"]["replay"]["differ"] == 0
-    assert findings(sound, "observe-mode")
-    assert findings(sound, "let-through")
+    assert "let 2 requests through" in findings(sound, "observe-mode")
 
 
 def test_the_report_says_who_stopped_and_who_resumed(story, sound):
@@ -218,7 +217,7 @@ def test_stock_tools_verify_the_folder_as_its_instructions_say(
         env={"PATH": "/usr/bin", "TRUST": str(story.folder / "trust/trust.json")}, text=True,
         check=False,
     )  # fmt: skip
-    assert (done.returncode, "FAILED" in done.stdout) == (fails, fails), done.stdout + done.stderr
+    assert (done.returncode, "\nFAILED" in done.stdout) == (fails, fails), done.stdout + done.stderr
 
 
 def test_the_report_can_be_made_again_and_a_changed_count_is_found(story, sound):
