@@ -1,10 +1,11 @@
 """Read and verify the governance folders of a domain: logs, signed objects and lists of instances.
 
 Only one trust document is trusted. A governance log counts if a key with the role log in its chain
-has signed the checkpoint, and only the records under the checkpoint are used.
+has signed the checkpoint, and only the records under the checkpoint are used. If that key is
+revoked, a log that counts must name this checkpoint in its first record.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -24,7 +25,7 @@ from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.issuer import governance
 from sidecar.core.issuer.governance_history import open_checkpoint
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.record import Record
+from sidecar.core.log.record import Record, StateChangeRecord
 from sidecar.core.objects import epoch, services, trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
@@ -127,18 +128,20 @@ def load(
     trusted = trust.parse(saved_text.compact_json(trust_file.read_bytes()), trust_chain.LATER)
     opened = tuple(map(open_folder, folders))
     raws = [raw for folder in opened for raw in folder.envelopes()]
-    keys = trust_chain.log_keys(trust_chain.follow(trusted, raws)[0])
-    logs = tuple(
-        _verify_log(f"{number}/{path.name}", path, trusted.domain, keys, progress)
+    chain = trust_chain.follow(trusted, raws)[0]
+    keys, revoked = trust_chain.log_keys(chain), trust_chain.revoked_log_keys(chain)
+    signed = [
+        _verify_log(f"{number}/{path.name}", path, trusted.domain, keys | revoked, progress)
         for number, folder in enumerate(opened, 1)
         for path in folder.logs()
-    )
+    ]
+    logs = _refuse_unconfirmed(signed, set(revoked.values()))
     records, faults = _join_logs(logs)
     # A running authority may have recorded more objects in the meantime.
     raws += [raw for folder in opened for raw in folder.envelopes()]
     found = history.build(trusted, records, raws)
     chains = [folder.instance_lists() for folder in opened]
-    instances = instance_history.verify(chains, trusted.domain, keys, period)
+    instances = instance_history.verify(chains, trusted.domain, keys, period, revoked)
     return Governance(trusted, found, instances, logs, (*faults, *found.faults), opened)
 
 
@@ -177,6 +180,31 @@ def _verify_log(
         report.fault = JournalFault(0, name, "its first records were removed")
     size = report.checkpoint.size if report.checkpoint is not None and report.verified else 0
     return GovernanceLog(name, key, report, records[:size])
+
+
+def _refuse_unconfirmed(
+    logs: Sequence[GovernanceLog], revoked: Container[PublicKey]
+) -> tuple[GovernanceLog, ...]:
+    """Return the logs, with a fault for each one that only a revoked key has signed."""
+    doubtful = {
+        log.name: log for log in logs if log.records and log.key and log.key.public in revoked
+    }
+    counted = [log for log in logs if log.name not in doubtful]
+    for later in counted:  # the list grows meanwhile
+        first = later.records[0] if later.records else None
+        named = first.detail.get("previous") if isinstance(first, StateChangeRecord) else None
+        for log in list(doubtful.values()):
+            end = log.report.checkpoint
+            if end and named == {"origin": end.origin, "size": end.size, "root": end.root.hex()}:
+                counted.append(doubtful.pop(log.name))
+    why = "its key is revoked, and no log of a valid key confirms its checkpoint"
+    fault = JournalFault(None, checkpoints.CHECKPOINT, why)
+    return tuple(
+        GovernanceLog(log.name, None, VerificationReport(fault=fault))
+        if log.name in doubtful
+        else log
+        for log in logs
+    )
 
 
 def _join_logs(logs: Sequence[GovernanceLog]) -> tuple[list[Record], list[str]]:

@@ -55,6 +55,7 @@ class Audit:
         self.envelopes: list[Envelope] = []
         self.chain: list[Envelope] = []
         self.log_keys: dict[str, bytes] = {}  # of the authorities, by key ID
+        self.revoked: set[str] = set()
         self.known: set[str] = set()  # digests of the verified objects and policies
         self.needed: dict[str, str] = {}  # digests that records name
         self.covered: list[tuple[int, int]] = []  # times for which instances are listed
@@ -87,9 +88,9 @@ class Audit:
             require(len({one.digest for one in later}) == 1, "the chain has two branches")
             chain.append(later[0])
         self.chain, self.domain, self.known = chain, first["domain"], {one.digest for one in chain}
-        revoked = {key["keyid"] for one in chain for key in one.body["revoked"]}
+        self.revoked = {key["keyid"] for one in chain for key in one.body["revoked"]}
         for body in (one.body for one in chain):
-            for key_id in set(body["roles"]["log"]["keyids"]) - revoked:
+            for key_id in body["roles"]["log"]["keyids"]:
                 self.log_keys[key_id] = bytes.fromhex(body["keys"][key_id]["public"])
         say(OK, f"trust documents {chain[0].body['version']} to {chain[-1].body['version']}")
         for one in documents:
@@ -131,6 +132,7 @@ class Audit:
 
     def check_governance_logs(self) -> None:
         """Verify the logs of the authorities, and note the objects that they name."""
+        ends, starts = {}, {}  # of each log: its checkpoint, and that of the log before it
         for folder in sorted(FOLDER.glob("governance/*/governance*")):
             with checking(folder):
                 if "-aside-" in folder.name:
@@ -140,33 +142,44 @@ class Audit:
                 keys = [key for name, key in self.log_keys.items() if name[:16] == log.origin[-16:]]
                 require(keys and not log.size, "it is pruned, or its key is no trusted log key")
                 roots = self.roots[log.origin]
-                roots[log.signed].add(open_checkpoint(log.note, keys[0])[1])
-                for record in list(log.records(roots))[: log.signed]:
+                roots[log.signed].add(root := open_checkpoint(log.note, keys[0])[1])
+                records = list(log.records(roots))[: log.signed]
+                starts[log.origin] = records[0]["detail"].get("previous")
+                ends[log.origin] = {"origin": log.origin, "size": log.signed, "root": root.hex()}
+                for record in records:
                     if record["type"] in ("trust", *ROLES):
                         detail = record["detail"]
                         self.needed[detail["sha256"]] = f"{record['type']} {detail['number']}"
                 say(OK, f"governance log {log.origin}: {log.signed} records are signed")
+        valid = [name for name in ends if name[-16:] not in {key[:16] for key in self.revoked}]
+        for name in valid:  # a log of a revoked key counts if a valid log names its checkpoint
+            valid += [one for one, end in ends.items() if end == starts[name] and one not in valid]
+        for name in sorted(ends.keys() - set(valid)):
+            say(FAILED, f"governance log {name}: its key is revoked, and no later log confirms it")
 
     def check_lists(self) -> None:
         """Verify the lists of instances, and note the logs that must exist in the period."""
-        digests = {}
-        for file in sorted(FOLDER.glob("governance/*/instances/*.json")):
+        count, named = 0, {}  # file -> the digest that the next list has for it
+        for file in sorted(FOLDER.glob("governance/*/instances/*.json"), reverse=True):
             with checking(file, is_relevant=self.touches_day(file.stem)):
                 one = Envelope(file)
                 body, before = one.body, one.body["previous"]
-                is_ours = any(one.is_signed_by(*key) for key in self.log_keys.items())
-                require(is_ours, "no trusted log key has signed it")
+                signers = {key[0] for key in self.log_keys.items() if one.is_signed_by(*key)}
+                require(signers, "no trusted log key has signed it")
+                require(named.get(file, one.digest) == one.digest, "the next list names another")
+                is_valid = signers - self.revoked or file in named
+                require(is_valid, "its key is revoked, and no later list confirms it")
                 found = (one.type, body["domain"], body["day"])
                 require(found == (LIST, self.domain, file.stem), "it is not the list of this day")
-                digests[file] = one.digest
+                count += 1
                 self.covered += [(span["since_ms"], span["until_ms"]) for span in body["covered"]]
                 self.note_instances(body)
-                if before and self.touches_day(before["day"]):
-                    with checking(earlier := file.with_name(f"{before['day']}.json")):
-                        is_same = digests.get(earlier) == before["sha256"]
-                        require(is_same, f"it is missing, or not the one that {file.name} names")
+                if before:
+                    named[earlier := file.with_name(f"{before['day']}.json")] = before["sha256"]
+                    with checking(earlier, is_relevant=self.touches_day(before["day"])):
+                        require(earlier.exists(), f"it is missing, but {file.name} names it")
         if self.covered:
-            say(OK, f"signed lists of instances: {len(digests)}")
+            say(OK, f"signed lists of instances: {count}")
         else:
             self.doubt("whether logs are missing: there is no signed list of instances")
         for span in self.report["logs"]["covered"]:

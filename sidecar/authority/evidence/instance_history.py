@@ -2,9 +2,13 @@
 
 Each authority has a chain of lists of its own, also if replicas share a key. An instance counts if
 any verified list names it, and a time is covered if any verified list covers it.
+
+Whoever has stolen a key can sign lists of any day. A list of a revoked key therefore counts only if
+a later list of a valid key names its digest, directly or through the lists between them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -14,7 +18,7 @@ import msgspec
 from sidecar.authority.instances import day_list
 from sidecar.authority.instances.day_list import DAY_MS, DayList, ListedInstance, Span, Surplus
 from sidecar.core.envelope import KeyId, PublicKey
-from sidecar.core.reason import ProtocolError
+from sidecar.core.reason import ProtocolError, Reason
 
 # A sidecar writes records shortly before an authority reads its first report, and after its last.
 MARGIN_MS = 2_000
@@ -100,7 +104,7 @@ class Instances:
 
 def verify(
     chains: Iterable[Sequence[Path]], domain: str, keys: Mapping[KeyId, PublicKey],
-    period: PeriodLike,
+    period: PeriodLike, revoked: Mapping[KeyId, PublicKey] | None = None,
 ) -> Instances:  # fmt: skip
     """Verify the lists of the days in and next to a period.
 
@@ -109,6 +113,7 @@ def verify(
         domain: Name of the domain.
         keys: The log keys.
         period: Other days are not read, because a year of a large fleet would fill the memory.
+        revoked: The revoked log keys.
 
     Raises:
         OSError: a file cannot be read.
@@ -116,7 +121,7 @@ def verify(
     lists: list[DayList] = []
     faults: list[ListFault] = []
     for files in chains:
-        for found in _read_chain(files, domain, keys, period):
+        for found in _read_chain(_Reader(files, domain, keys, revoked or {}), period):
             if isinstance(found, ListFault):
                 faults.append(found)
             else:
@@ -129,9 +134,46 @@ def verify(
     )
 
 
-def _read_chain(
-    files: Sequence[Path], domain: str, keys: Mapping[KeyId, PublicKey], period: PeriodLike
-) -> Iterator[DayList | ListFault]:
+class _Reader:
+    """Verifies the lists of one authority."""
+
+    def __init__(
+        self, files: Sequence[Path], domain: str, keys: Mapping[KeyId, PublicKey],
+        revoked: Mapping[KeyId, PublicKey],
+    ) -> None:  # fmt: skip
+        self.files, self._domain, self._keys, self._revoked = files, domain, keys, revoked
+        self._confirmed: set[str] | None = None
+
+    def read(self, file: Path) -> tuple[DayList, str]:
+        """Return the same as `day_list.read`, also for a confirmed list of a revoked key."""
+        try:
+            return day_list.read(file, self._domain, self._keys)
+        except ProtocolError as error:
+            if error.reason is not Reason.KEY_UNKNOWN or not self._revoked:
+                raise
+        body, sha256 = day_list.read(file, self._domain, self._revoked)
+        if self._confirmed is None:  # files are read in order, so no earlier one is needed later
+            self._confirmed = self._confirm(self.files[self.files.index(file) + 1 :])
+        if sha256 not in self._confirmed:
+            detail = "its key is revoked, and no later list of a valid key confirms it"
+            raise ProtocolError(Reason.KEY_UNKNOWN, detail)
+        return body, sha256
+
+    def _confirm(self, files: Sequence[Path]) -> set[str]:
+        """Return the digests that these lists confirm. One list at a time is in memory."""
+        confirmed: set[str] = set()
+        for file in reversed(files):
+            for keys in (self._keys, self._revoked):
+                with suppress(ProtocolError):
+                    body, sha256 = day_list.read(file, self._domain, keys)
+                    if body.previous is not None and (keys is self._keys or sha256 in confirmed):
+                        confirmed.add(body.previous.sha256)
+                    break
+        return confirmed
+
+
+def _read_chain(reader: _Reader, period: PeriodLike) -> Iterator[DayList | ListFault]:
+    files = reader.files
     days, digests = {file.stem for file in files}, {}
     near = [at for at, file in enumerate(files) if _touches(period, file.stem, MARGIN_MS)]
     later = [at for at, file in enumerate(files) if period.until_ms is not None
@@ -139,7 +181,7 @@ def _read_chain(
     # The first list after the period names the last one in it.
     for file in (files[at] for at in sorted({*near, *later[:1]})):
         try:
-            body, digests[file.stem] = day_list.read(file, domain, keys)
+            body, digests[file.stem] = reader.read(file)
         except ProtocolError as error:
             text = f"the list of instances of {file.stem} does not verify: {error.detail}"
             yield ListFault(file.stem, text)

@@ -45,6 +45,17 @@ def log_keys(chain: Sequence[Trust]) -> dict[KeyId, PublicKey]:
     }
 
 
+def revoked_log_keys(chain: Sequence[Trust]) -> dict[KeyId, PublicKey]:
+    """Return the other keys that had the role log. A rotation ends with revoking the old key."""
+    valid = log_keys(chain)
+    return {
+        key: public
+        for document in chain
+        for key, public in document.keys[Role.LOG].items()
+        if key not in valid
+    }
+
+
 def _predecessor(later: Trust, raws: Iterable[bytes]) -> Trust | None:
     for raw in raws:
         with suppress(ProtocolError):

@@ -216,7 +216,7 @@ def test_a_log_that_its_own_key_has_rewritten_contradicts_the_list(fleet, folder
 
 def test_a_removed_list_is_noticed_and_disproves_a_complete_report(fleet, folder):
     min((folder / "governance/1/instances").iterdir()).unlink()
-    fleet.assert_fails(folder, "it is missing, or not the one", "cover a time that they do not")
+    fleet.assert_fails(folder, "it is missing, but", "cover a time that they do not")
     shutil.rmtree(folder / "governance")
     change_json(folder / "report.json", lambda report: report["summary"].update(verdict="complete"))
     fleet.assert_fails(folder, "the report says complete")
