@@ -57,6 +57,7 @@ class Collector:
         self._measured: dict[str, list[_Measured]] = {}  # by service
         self._known_setups: dict[frozenset[tuple[str, str | None]], Setup] = {}
         self._containment: Change | None = None
+        self._causes: list[str] = []  # of this containment
         self.begin_log("")
 
     def begin_log(self, name: str) -> None:
@@ -153,18 +154,20 @@ class Collector:
         self._is_measured = True
 
     def _add_transition(self, record: StateChangeRecord) -> None:
-        self._end_containment(record.ts)
         if record.detail.get("to") != "contained":
+            self._end_containment(record.ts)
             return
-        reason, causes = str(record.detail.get("reason")), record.detail.get("causes")
-        others = [str(code) for code in causes if code != reason] if type(causes) is list else []
-        text = f"The gate was closed: {', '.join(map(reason_text, (reason, *others)))}."
-        self._containment = self._change("containment", record, text)
+        if self._containment is None:  # Otherwise the gate stays closed, for a further reason.
+            self._containment, self._causes = self._change("containment", record, ""), []
+        causes = record.detail.get("causes")
+        codes = map(str, (record.detail.get("reason"), *(causes if type(causes) is list else ())))
+        self._causes = list(dict.fromkeys((*self._causes, *codes)))
 
     def _end_containment(self, until_ms: int | None) -> None:
         began, self._containment = self._containment, None
         if began is not None and self._period.overlaps(began.at_ms, until_ms):
-            self._store(msgspec.structs.replace(began, until_ms=until_ms))
+            text = f"The gate was closed: {', '.join(map(reason_text, self._causes))}."
+            self._store(msgspec.structs.replace(began, until_ms=until_ms, text=text))
 
     def _add_gap(self, record: StateChangeRecord) -> None:
         count = sum(counted_denials.denials_in(record).values())

@@ -100,3 +100,11 @@ def test_a_trust_change_names_the_role_whose_threshold_was_lowered():
     lowered = builders.trust_body(roles={**builders.ROLES, Role.EPOCH: (count, 1)})
     (value,) = trust_changes.differences(builders.trust_body(), lowered)
     assert (value.name, value.old, value.new) == ("epoch keys that must sign", str(threshold), "1")
+
+
+def test_a_further_reason_while_the_gate_is_closed_is_no_second_containment():
+    pod = Pod(NOWHERE)
+    for at, reason in ((1, "EG102"), (2, "EG801")):
+        pod.add("transition", {"to": "contained", "reason": reason, "causes": []}, at=at)
+    (closed,) = changes_of(pod).changes
+    assert (closed.at_ms - NOW, closed.until_ms, "EG801" in closed.text) == (1, None, True)
