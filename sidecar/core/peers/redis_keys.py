@@ -8,6 +8,8 @@ Rules:
   signatures, a beat by its issuer, a trust document by its version.
 * The key `head` and the channel are hints. A wrong hint costs a round, but leads to no wrong
   decision.
+
+The keys that a pod writes with the account of its service are in `pod_keys.py`.
 """
 
 KEY_ID_LETTERS = 16  # of a key ID in the name of a key; the beat contains the full ID
@@ -16,12 +18,12 @@ ORDER_ID_LETTERS = 32  # of an order's digest in the hash of halts
 
 def trust_key(domain: str, version: int) -> str:
     """String: the envelope of a trust document."""
-    return f"{_prefix(domain)}:trust:{version}"
+    return f"{prefix(domain)}:trust:{version}"
 
 
 def epoch_key(domain: str, sha256: str) -> str:
     """String: the envelope of an epoch; the key contains the digest of its payload."""
-    return f"{_prefix(domain)}:epoch:{sha256}"
+    return f"{prefix(domain)}:epoch:{sha256}"
 
 
 def successor_key(domain: str, sha256: str) -> str:
@@ -29,27 +31,27 @@ def successor_key(domain: str, sha256: str) -> str:
 
     The first epoch of a domain counts as the successor of its trust document.
     """
-    return f"{_prefix(domain)}:successor:{sha256}"
+    return f"{prefix(domain)}:successor:{sha256}"
 
 
 def blob_key(domain: str, sha256: str) -> str:
     """String: a policy, route table, profile, service index or part of one, by its digest."""
-    return f"{_prefix(domain)}:blob:{sha256}"
+    return f"{prefix(domain)}:blob:{sha256}"
 
 
 def beat_key(domain: str, key_id: str) -> str:
     """String: the envelope of the newest beat of one key."""
-    return f"{_prefix(domain)}:beat:{key_id[:KEY_ID_LETTERS]}"
+    return f"{prefix(domain)}:beat:{key_id[:KEY_ID_LETTERS]}"
 
 
 def build_key(domain: str, key_id: str) -> str:
     """String: the version of the authority that signs with one key (`core/readable.py`)."""
-    return f"{_prefix(domain)}:build:{key_id[:KEY_ID_LETTERS]}"
+    return f"{prefix(domain)}:build:{key_id[:KEY_ID_LETTERS]}"
 
 
 def halts_key(domain: str) -> str:
     """Hash: `order_field` -> envelope of a halt or a clear."""
-    return f"{_prefix(domain)}:halts"
+    return f"{prefix(domain)}:halts"
 
 
 def order_field(sha256: str) -> str:
@@ -63,22 +65,32 @@ def reports_key(domain: str) -> str:
     It is one hash so that an authority reads the whole fleet in one command. Authorities remove old
     reports (`core/issuer/fleet.py`).
     """
-    return f"{_prefix(domain)}:reports"
+    return f"{prefix(domain)}:reports"
 
 
 def proofs_key(domain: str, key_id: str) -> str:
     """Hash: name of an instance -> proof that the newest beat of one key covers its report."""
-    return f"{_prefix(domain)}:proof:{key_id[:KEY_ID_LETTERS]}"
+    return f"{prefix(domain)}:proof:{key_id[:KEY_ID_LETTERS]}"
+
+
+def leaves_key(domain: str, key_id: str) -> str:
+    """Hash: number of a block -> that block of the fleet tree in the newest beat of one key."""
+    return f"{prefix(domain)}:leaves:{key_id[:KEY_ID_LETTERS]}"
+
+
+def index_key(domain: str, key_id: str) -> str:
+    """Hash: name of an instance -> index of its leaf in the fleet trees of one key."""
+    return f"{prefix(domain)}:index:{key_id[:KEY_ID_LETTERS]}"
 
 
 def heads_key(domain: str) -> str:
     """Hash: name of an audit log -> its newest checkpoint."""
-    return f"{_prefix(domain)}:heads"
+    return f"{prefix(domain)}:heads"
 
 
 def governance_key(domain: str, key_id: str) -> str:
     """String: the newest checkpoint of the governance log of one log key."""
-    return f"{_prefix(domain)}:governance:{key_id[:KEY_ID_LETTERS]}"
+    return f"{prefix(domain)}:governance:{key_id[:KEY_ID_LETTERS]}"
 
 
 def governance_bundle_key(domain: str, key_id: str, generation: int, number: int) -> str:
@@ -88,7 +100,7 @@ def governance_bundle_key(domain: str, key_id: str, generation: int, number: int
 
 def audit_key(domain: str, log: str) -> str:
     """Stream: the records of one audit log, written by a sink of the kind redis."""
-    return f"{_prefix(domain)}:audit:{log}"
+    return f"{prefix(domain)}:audit:{log}"
 
 
 def field_name(key: str, field: str) -> str:
@@ -98,13 +110,14 @@ def field_name(key: str, field: str) -> str:
 
 def head_key(domain: str) -> str:
     """String: the digest of the newest epoch, as a hint for authorities and commands."""
-    return f"{_prefix(domain)}:head"
+    return f"{prefix(domain)}:head"
 
 
 def push_channel(domain: str) -> str:
     """Channel: an empty message tells sidecars to read the peer now."""
-    return f"{_prefix(domain)}:push"
+    return f"{prefix(domain)}:push"
 
 
-def _prefix(domain: str) -> str:
+def prefix(domain: str) -> str:
+    """Return the start of all names of a domain, up to the colon."""
     return f"eg:{{{domain}}}"
