@@ -209,9 +209,9 @@ def test_attack_by_a_domain_that_contains_commands(tmp_path: Path, domain: str) 
         render(tmp_path, domain)
 
 
-def test_peers_do_not_evict_keys() -> None:
+def test_peers_evict_only_keys_that_expire() -> None:
     lines = (DEPLOY / "redis" / "redis.conf").read_text().splitlines()
-    for line in ("maxmemory-policy noeviction", "appendonly yes", "protected-mode yes"):
+    for line in ("maxmemory-policy volatile-lfu", "appendonly yes", "protected-mode yes"):
         assert line in lines
     assert not [line for line in lines if line.startswith(("replicaof", "cluster-"))]
 

@@ -11,6 +11,7 @@ from sidecar.cli.local_fleet.processes import HOST
 
 API = "epochgate.io/v1alpha1"
 DRIFT = "2000ppm"
+SERVICE = "model"
 Spec = Mapping[str, Any]
 
 
@@ -81,7 +82,7 @@ def sidecar_spec(
 ) -> dict[str, Any]:
     """Return the `spec` of a sidecar; the arguments are those of `authority_spec`."""
     spec = {
-        "service": "model",
+        "service": SERVICE,
         "region": "here",
         "trust": {"file": "trust/trust.json"},
         "state": {"dir": name},

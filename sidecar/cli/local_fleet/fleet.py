@@ -14,6 +14,7 @@ from typing import Any
 from sidecar.cli.local_fleet import configuration, processes
 from sidecar.cli.local_fleet.configuration import Spec, Timing
 from sidecar.cli.local_fleet.peer import Peer
+from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
 from sidecar.cli.local_fleet.processes import HOST, Process, epochgate
 from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.cli.local_fleet.web_console import WebConsole
@@ -53,6 +54,8 @@ class Fleet:
         folder: An existing folder for this run.
         domain: Domain of the trust document.
         timing: Time limits of authority and sidecars.
+        has_accounts: Whether the peers have the shipped accounts and settings. Each sidecar then
+            logs in as its service, the authority as `writer` and a console as `viewer`.
 
     Attributes:
         sidecars: What `add_sidecar` added.
@@ -61,10 +64,15 @@ class Fleet:
         received: File to which the upstream appends the decision ID of each request.
     """
 
-    def __init__(self, folder: Path, domain: str, timing: Timing) -> None:
+    def __init__(
+        self, folder: Path, domain: str, timing: Timing, *, has_accounts: bool = False
+    ) -> None:
         self.folder, self.domain, self.timing = folder, domain, timing
         *ports, public = processes.free_ports(4)
-        self.peers = [Peer(number, port, folder) for number, port in enumerate(ports, start=1)]
+        self.accounts = PeerAccounts(folder, domain) if has_accounts else None
+        self.peers = [
+            Peer(number, port, folder, self.accounts) for number, port in enumerate(ports, start=1)
+        ]
         self.sidecars: list[Sidecar] = []
         self.consoles: list[WebConsole] = []
         self.public_url = f"http://{HOST}:{public}"
@@ -85,8 +93,31 @@ class Fleet:
         """All processes in start order."""
         return (*self.peers, self.upstream, self.authority, *self.sidecars, *self.consoles)
 
+    def entries(self, account: str) -> list[Spec]:
+        """Return the peers for a configuration that logs in with one of `accounts.ACCOUNTS`."""
+        login = accounts.login(self.domain, account) if self.accounts else {}
+        return [{**peer.entry, **login} for peer in self.peers]
+
+    def sidecar_entries(self, service: str | None) -> list[Spec]:
+        """Create the account of a service, or the shared one for None, and return the peers."""
+        if self.accounts is None:
+            return self.entries(accounts.READER)
+        rule = self.accounts.add(service)
+        for peer in self.peers:
+            if processes.listens(peer.port):
+                peer.set_account(rule)
+        if service is None:
+            return self.entries(accounts.READER)
+        login = accounts.service_login(self.domain, service)
+        return [{**peer.entry, **login} for peer in self.peers]
+
     def add_sidecar(
-        self, name: str, changes: Spec | None = None, program: Sequence[str | Path] = ()
+        self,
+        name: str,
+        changes: Spec | None = None,
+        program: Sequence[str | Path] = (),
+        *,
+        is_shared: bool = False,
     ) -> Sidecar:
         """Add a sidecar. `prepare` writes its configuration; the caller starts it.
 
@@ -94,8 +125,10 @@ class Fleet:
             name: Name of its configuration file, its state folder and its log.
             changes: Values to add to its configuration, or to replace.
             program: Command line of the `epochgate` to run.
+            is_shared: In a fleet with accounts, log in with the shared account `reader`.
         """
-        entries = [peer.entry for peer in self.peers]
+        service = (changes or {}).get("service", configuration.SERVICE)
+        entries = self.sidecar_entries(None if is_shared else service)
         accounts.create_digest_key(self.folder)
         shared = {"audit": {"digestKeyFile": accounts.DIGEST_KEY_FILE}}
         changes = configuration.merge(shared, changes or {})
@@ -111,7 +144,7 @@ class Fleet:
             changes: Values to add to its configuration, or to replace.
             name: Name of its configuration file, its state folder and its log.
         """
-        entries = [peer.entry for peer in self.peers]
+        entries = self.entries(accounts.VIEWER)
         logs = [f"{sidecar.name}/audit" for sidecar in self.sidecars]
         spec = configuration.console_spec(name, entries, [self.public_url], logs)
         console = WebConsole(name, self.folder, configuration.merge(spec, changes or {}))
@@ -129,7 +162,7 @@ class Fleet:
         changes: dict[str, Any] = {"keys": {kind: f"trust/keys/{kind}-1.key" for kind in keys}}
         if "log" in keys:
             changes["listen"] = {"public": self.public_url.removeprefix("http://")}
-        entries = [peer.entry for peer in self.peers]
+        entries = self.entries(accounts.WRITER)
         spec = configuration.authority_spec("authority", entries, self.timing, changes)
         self.write("authority", "AuthorityConfig", spec)
         for sidecar in self.sidecars:

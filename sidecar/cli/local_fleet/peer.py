@@ -9,7 +9,9 @@ from redis.backoff import NoBackoff
 from redis.exceptions import RedisError
 from redis.retry import Retry
 
+from sidecar.cli import bundled_files
 from sidecar.cli.local_fleet import processes
+from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
 from sidecar.cli.local_fleet.processes import HOST, Process
 
 
@@ -20,17 +22,28 @@ class Peer(Process):
         number: Number of the peer, from 1.
         port: Loopback port for the server.
         folder: Folder of the fleet.
+        accounts: With these, the server also has the settings of `deploy/redis/redis.conf`, and
+            the client logs in as their administrator.
     """
 
-    def __init__(self, number: int, port: int, folder: Path) -> None:
+    def __init__(
+        self, number: int, port: int, folder: Path, accounts: PeerAccounts | None = None
+    ) -> None:
         settings = {
             "bind": HOST, "port": str(port), "save": "", "appendonly": "no", "dir": str(folder),
         }  # fmt: skip
         options = [part for name, value in settings.items() for part in (f"--{name}", value)]
+        if accounts is not None:
+            shipped = bundled_files.path("deploy/redis/redis.conf")
+            options = [str(shipped), *options, "--aclfile", str(accounts.file.absolute())]
         command = [str(processes.valkey_server()), *options]
         super().__init__(f"peer p{number}", command, folder / f"valkey-{number}.log")
         self.id, self.port = f"p{number}", port
-        self.client = Redis(HOST, port, protocol=2, socket_timeout=1, retry=Retry(NoBackoff(), 0))
+        username, password = (None, None) if accounts is None else accounts.administrator
+        self.client = Redis(
+            HOST, port, username=username, password=password,
+            protocol=2, socket_timeout=1, retry=Retry(NoBackoff(), 0),
+        )  # fmt: skip
 
     @property
     def entry(self) -> dict[str, str]:
@@ -41,6 +54,10 @@ class Peer(Process):
         """Start the server and wait until it listens."""
         super().start()
         self.wait_for(f"port {self.port}", lambda: processes.listens(self.port))
+
+    def set_account(self, rule: str) -> None:
+        """Create or replace an account, from its name and its rules."""
+        self.client.execute_command("ACL", "SETUSER", *rule.split())  # type: ignore[no-untyped-call]
 
     def get(self, key: str) -> bytes | None:
         """Return the value of a key, or None if it is missing or the peer does not reply."""

@@ -1,6 +1,6 @@
 """The configurations of a new deployment, with only the values that differ from the defaults."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from sidecar.cli.scaffold import accounts, keys
@@ -18,10 +18,15 @@ Entries = list[dict[str, str]]
 
 def peer_entries(urls: Sequence[str], domain: str, account: str | None) -> Entries:
     """Return peers as a configuration lists them; without an account, they need no login."""
-    login = {}
-    if account is not None:
-        login["username"] = accounts.username(domain, account)
-        login["passwordFile"] = accounts.password_file(account)
+    return _entries(urls, {} if account is None else accounts.login(domain, account))
+
+
+def service_peer_entries(urls: Sequence[str], domain: str, service: str) -> Entries:
+    """Return peers as the configuration of a sidecar lists them, with its service's account."""
+    return _entries(urls, accounts.service_login(domain, service))
+
+
+def _entries(urls: Sequence[str], login: Mapping[str, str]) -> Entries:
     return [{"id": f"p{number}", "url": url, **login} for number, url in enumerate(urls, start=1)]
 
 
