@@ -3,7 +3,7 @@
 * Each batch ends with ECHO and a tag that was never used before. The replies count only if the last
   one is this tag, so the late reply to an earlier batch can't be mistaken for a new one.
 * A cancellation, an error or an unexpected reply closes the connection. The next batch connects
-  anew.
+  anew. Only `run`, and writes before a read, return an error reply as a value.
 * After a timeout, the connection is reused only if the late replies arrive completely. They are
   dropped (`redis_connector.py`).
 * A batch waits for a new connection within its own timeout. The attempt to connect has longer
@@ -14,24 +14,26 @@
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import TypeAlias, TypeVar
 
 from sidecar.config.sections import PeerAddress
 from sidecar.core.follower.events import ReadPeer, WriteCommand
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.sync.peer_diagnosis import describe_error
 from sidecar.sync.redis_connection import Connection
 from sidecar.sync.redis_connector import Connector
 from sidecar.sync.reply_timeout import answered_within
 from sidecar.sync.resolver import Resolver
-from sidecar.sync.resp import ErrorReplyError, Reply, Scalar
+from sidecar.sync.resp import Reply, Scalar
 
 __all__ = ["Peer", "PeerError", "PeerFault"]
 
 T = TypeVar("T")
 CommandLine: TypeAlias = WriteCommand
+_WrittenAndRead: TypeAlias = tuple[dict[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]
 
 REPLY_BYTES = 4096  # maximum size of replies to writes, and of one hint
 TIME_MAX_BYTES = 256
@@ -115,6 +117,14 @@ class Peer:
         Raises:
             PeerError: The batch failed, and the connection was closed.
         """
+        values, faults = await self.write_and_read(command, tag)
+        return values, not any(faults)
+
+    async def write_and_read(self, command: ReadPeer, tag: bytes) -> _WrittenAndRead:
+        """Like `execute`, but return for each write why it was refused, or None if it was accepted.
+
+        The fault is DENIED if the account lacks the permission.
+        """
         reads: list[CommandLine] = [("GET", key) for key in command.strings]
         reads += [("HGET", key, field) for key, field in command.fields]
         reads += [("HVALS", key) for key in command.hashes]
@@ -122,16 +132,53 @@ class Peer:
             *command.strings,
             *(redis_keys.field_name(key, field) for key, field in command.fields),
         )
-        split = len(command.writes)
 
-        def accept(replies: list[Reply]) -> tuple[dict[str, tuple[bytes, ...]], bool]:
-            wrote = None not in replies[:split]
-            return _values_by_key(single, command.hashes, replies[split:]), wrote
+        async def talk(connection: Connection) -> _WrittenAndRead:
+            await connection.send([*command.writes, *reads, ("ECHO", tag)])
+            connection.limit(command.max_bytes + len(tag))
+            faults = tuple([await _write_fault(connection) for _ in command.writes])
+            replies = [await connection.reply() for _ in reads]
+            await _expect_tag(connection, tag)
+            return _values_by_key(single, command.hashes, replies), faults
 
-        return await self._batch([*command.writes, *reads], command.max_bytes, tag, accept, split)
+        return await self._talk(talk, tag)
+
+    async def run(
+        self,
+        commands: Sequence[CommandLine],
+        max_bytes: int,
+        tag: bytes,
+        value_max_bytes: int | None = None,
+    ) -> list[BatchReply]:
+        """Run any commands in one round trip, in this order.
+
+        Args:
+            commands: The name and the arguments of each command.
+            max_bytes: Maximum size of all values together; each element of an array adds 16 bytes.
+            tag: Bytes that were never used in a batch for this peer.
+            value_max_bytes: Maximum size of one value; by default `max_bytes`.
+
+        Returns:
+            One reply for each command. An error is a `Refusal`, and what exceeds the limits is
+            `TooLong` or `LeftOut`. None of them closes the connection.
+
+        Raises:
+            PeerError: The batch failed, and the connection was closed. Some commands may have run.
+        """
+        each_bytes = max_bytes if value_max_bytes is None else value_max_bytes
+
+        async def talk(connection: Connection) -> list[BatchReply]:
+            await connection.send([*commands, ("ECHO", tag)])
+            connection.limit(max_bytes)
+            replies = [await connection.any_reply(each_bytes) for _ in commands]
+            connection.limit(len(tag))
+            await _expect_tag(connection, tag)
+            return replies
+
+        return await self._talk(talk, tag)
 
     async def write(self, commands: Sequence[CommandLine], tag: bytes) -> None:
-        """Run SET, HSET and PUBLISH commands in one round trip, in this order.
+        """Run SET, PSETEX, HSET and PUBLISH commands in one round trip, in this order.
 
         Args:
             commands: The name and the arguments of each command.
@@ -193,16 +240,24 @@ class Peer:
         max_bytes: int,
         tag: bytes,
         accept: Callable[[list[Reply]], T],
-        writes: int = 0,
     ) -> T:
+        async def talk(connection: Connection) -> T:
+            await connection.send([*commands, ("ECHO", tag)])
+            connection.limit(max_bytes + len(tag))
+            replies = [await connection.reply() for _ in commands]
+            await _expect_tag(connection, tag)
+            return accept(replies)
+
+        return await self._talk(talk, tag)
+
+    async def _talk(self, talk: Callable[[Connection], Awaitable[T]], tag: bytes) -> T:
         assert not self._busy, "one batch at a time: replies are matched to requests by order"
         self._busy = True
         try:
             async with answered_within(self._timeout_ms / 1000):
-                connection = await self._get_connection()
-                result = accept(await _exchange(connection, commands, max_bytes, tag, writes))
+                result = await talk(await self._get_connection())
         except TimeoutError:
-            raise self._on_timeout(tag, max_bytes) from None
+            raise self._on_timeout(tag) from None
         except (PeerError, OSError) as error:
             raise self._on_failure(error) from None
         except BaseException:  # after a cancellation, the next batch would read this one's replies
@@ -222,10 +277,9 @@ class Peer:
             self._connection = await self._connector.connect()
         return self._connection
 
-    def _on_timeout(self, tag: bytes, max_bytes: int) -> PeerError:
+    def _on_timeout(self, tag: bytes) -> PeerError:
         connection, self._connection = self._connection, None
         if connection is not None:
-            connection.limit(max_bytes + len(tag))
             self._connector.recover(connection, tag)
         return self._connector.timeout_error()  # a running attempt to connect continues
 
@@ -245,27 +299,16 @@ class Peer:
             connection.abort()
 
 
-async def _exchange(
-    connection: Connection,
-    commands: Sequence[CommandLine],
-    max_bytes: int,
-    tag: bytes,
-    writes: int,
-) -> list[Reply]:
-    await connection.send([*commands, ("ECHO", tag)])
-    connection.limit(max_bytes + len(tag))
-    replies = [await _denied_as_null(connection) for _ in commands[:writes]]
-    replies += [await connection.reply() for _ in commands[writes:]]
+async def _expect_tag(connection: Connection, tag: bytes) -> None:
     if await connection.reply() != tag:
         raise PeerError(PeerFault.PROTOCOL, "the reply belongs to another request")
-    return replies
 
 
-async def _denied_as_null(connection: Connection) -> Reply:
-    try:
-        return await connection.reply()
-    except ErrorReplyError:
-        return None
+async def _write_fault(connection: Connection) -> PeerFault | None:
+    reply = await connection.any_reply(0)
+    if isinstance(reply, Refusal):
+        return reply.fault
+    return PeerFault.REFUSED if reply is None else None
 
 
 def _values_by_key(
@@ -307,7 +350,7 @@ def _as_strings(values: list[Scalar]) -> tuple[bytes, ...]:
 
 def _check_written(commands: Sequence[CommandLine], replies: list[Reply]) -> None:
     for command, reply in zip(commands, replies, strict=True):
-        if not (reply == "OK" if command[0] == "SET" else isinstance(reply, int)):
+        if not (reply == "OK" if command[0] in ("SET", "PSETEX") else isinstance(reply, int)):
             raise PeerError(PeerFault.PROTOCOL, f"unexpected reply to {command[0]!r}")
 
 

@@ -9,12 +9,12 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Sequence
-from contextlib import suppress
 
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply
 from sidecar.sync.peer_diagnosis import CLOSED_AFTER_HANDSHAKE, describe_error
-from sidecar.sync.resp import ErrorReplyError, Reply, ReplyReader, encode
+from sidecar.sync.resp import LINE_MAX_BYTES, Reply, ReplyReader, encode
 
 # Ends a subscription 25 s after its peer has disappeared. macOS calls TCP_KEEPIDLE TCP_KEEPALIVE.
 _KEEPALIVE = {"TCP_KEEPIDLE": 10, "TCP_KEEPALIVE": 10, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
@@ -70,12 +70,16 @@ class Connection:
         """Return the next reply. An error reply raises PeerError."""
         return await self._replies.read()
 
+    async def any_reply(self, value_max_bytes: int) -> BatchReply:
+        """Return the next reply, also if it is an error or too long (`ReplyReader.read_any`)."""
+        return await self._replies.read_any(value_max_bytes)
+
     async def skip_until(self, tag: bytes) -> None:
         """Read replies up to and including `tag`. Malformed replies raise PeerError."""
         while True:
-            with suppress(ErrorReplyError):
-                if await self.reply() == tag:
-                    return
+            self.limit(LINE_MAX_BYTES)
+            if await self.any_reply(len(tag)) == tag:
+                return
 
     def explain(self, error: PeerError | OSError) -> PeerError:
         """Return the cause of an error. TLS servers close silently without a client certificate."""

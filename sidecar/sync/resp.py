@@ -6,6 +6,8 @@
   of these. Anything else closes the connection.
 * An error reply raises an exception, so a batch counts completely or not at all. Only writes before
   a read may fail alone (`redis_client.py`).
+* `read_any` is for what pods have written, where one bad value must not hide the others. It returns
+  errors as values, accepts the nested reply of SCAN, and drops what is too long while it arrives.
 
 The parser of redis-py is not used, because it accepts any length and any depth.
 
@@ -20,9 +22,12 @@ from enum import Enum
 from typing import Final
 
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
 from sidecar.sync.peer_diagnosis import describe_reply, quote
 
 ELEMENTS_MAX = 4096  # per array; a domain has a few hundred orders at most
+ELEMENT_BYTES = 16  # what each element costs in `read_any`, so that empty ones are limited too
+DEPTH_MAX = 2  # SCAN replies with an array in an array
 LINE_MAX_BYTES = 64 * 1024
 READ_BYTES = 64 * 1024
 GREETING_BYTES = 1024  # limit for the replies to AUTH and SELECT
@@ -102,6 +107,59 @@ class ReplyReader:
             else:
                 elements.append(element)
         return elements
+
+    async def read_any(self, value_max_bytes: int, depth: int = 0) -> BatchReply:
+        """Return one reply of any type, also an error.
+
+        A value that exceeds `value_max_bytes` or the limit becomes `TooLong`. An array that exceeds
+        the limit ends with `LeftOut`. The caller has to limit the time.
+
+        Raises:
+            PeerError: The reply is malformed, or nested too deeply.
+        """
+        while (head := self._parse_any(value_max_bytes)) is _More.MORE:
+            await self._read_more()
+        if isinstance(head, TooLong):
+            await self._drop(head.size_bytes)
+        if not isinstance(head, _Array):
+            return head
+        if depth >= DEPTH_MAX:
+            raise PeerError(PeerFault.PROTOCOL, "unexpected reply: arrays are nested too deeply")
+        elements: list[BatchReply] = []
+        while len(elements) < head.count and self._bytes_left >= ELEMENT_BYTES:
+            self._bytes_left -= ELEMENT_BYTES
+            elements.append(await self.read_any(value_max_bytes, depth + 1))
+        left_out = head.count - len(elements)
+        for _ in range(left_out):
+            await self.read_any(0, depth + 1)
+        return [*elements, LeftOut(left_out)] if left_out else elements
+
+    def _parse_any(self, value_max_bytes: int) -> Scalar | Refusal | TooLong | _Array | _More:
+        buffer, start = self._buffer, self._position
+        end = buffer.find(b"\r\n", start)
+        if 0 <= end - start <= LINE_MAX_BYTES:
+            if buffer.startswith(b"$", start):
+                length = _length(bytes(buffer[start + 1 : end]))
+                if length <= min(value_max_bytes, self._bytes_left):
+                    return self._parse_bulk(length, end + 2)
+                self._position = end + 2
+                return TooLong(length)
+            if buffer.startswith(b"+OK\r\n", start):  # a write is confirmed even in a full batch
+                self._position = end + 2
+                return "OK"
+        try:
+            return self._parse()
+        except ErrorReplyError as error:
+            return Refusal(error.fault, error.detail)
+
+    async def _drop(self, length: int) -> None:
+        while (unread := len(self._buffer) - self._position) < length + 2:
+            self._position += min(unread, length)
+            length -= min(unread, length)
+            await self._read_more()
+        self._position += length + 2
+        if self._buffer[self._position - 2 : self._position] != b"\r\n":
+            raise PeerError(PeerFault.PROTOCOL, "a value is longer than announced")
 
     async def _read_more(self) -> None:
         more = await self._stream.read(READ_BYTES)
