@@ -21,6 +21,8 @@ _FORMAT_CONTROLS = (
 )
 _CONTROLS = re.compile(f"[\x00-\x1f{_FORMAT_CONTROLS}]")
 _CONTROLS_IN_DOCUMENT = re.compile(f"[\x00-\x08\x0b-\x1f{_FORMAT_CONTROLS}]")  # not tab, newline
+_WORD = re.compile(r'[^\s"]+')
+_HOST_AND_PORT = re.compile(r"[\w.-]+:\d{1,5}\b")  # not the digest of an image
 _NOT_IN_NFTABLES = re.compile(r"[^ !#-\[\]-~]")  # not printable ASCII, quotation mark or backslash
 
 
@@ -57,6 +59,21 @@ def ascii_text(text: str) -> str:
 def nftables_string(text: str) -> str:
     """Return text as a quoted string of nft(8), which knows no escapes: `?` replaces the rest."""
     return '"' + _NOT_IN_NFTABLES.sub("?", text) + '"'
+
+
+def without_passwords(text: str) -> str:
+    """Return a message with `***` in place of the password of each URL in it."""
+    return _WORD.sub(_hide_password, text) if "@" in text else text
+
+
+def _hide_password(word: re.Match[str]) -> str:
+    # The last @ counts, because people do not encode the / and the @ in a generated password.
+    credentials, _, host = word[0].rpartition("@")
+    scheme, slash, rest = credentials.partition(":/")
+    user, colon, _ = (rest if slash else credentials).partition(":")
+    if not colon or not (slash or _HOST_AND_PORT.match(host)):
+        return word[0]
+    return f"{scheme + slash if slash else ''}{user}:***@{host}"
 
 
 def _backslash(found: re.Match[str]) -> str:

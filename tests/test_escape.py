@@ -74,3 +74,18 @@ def test_headers_and_records_get_printable_ascii():
 
 def test_nftables_gets_one_quoted_string():
     assert escape.nftables_string('a" drop; \\\n{é') == '"a? drop; ??{?"'
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("to 'redis://u:a/b@c@peer/0': refused", "to 'redis://u:***@peer/0': refused"),
+        ("http:/u:secret@proxy is no folder", "http:/u:***@proxy is no folder"),
+        ("u:secret@peer:6379", "u:***@peer:6379"),
+        ("redis://viewer@peer:6379", "redis://viewer@peer:6379"),
+        ("image gate:1@sha256:00ab", "image gate:1@sha256:00ab"),
+        ("by oncall:ann@example.com", "by oncall:ann@example.com"),
+    ],
+)
+def test_only_the_password_of_a_url_is_hidden(text, shown):
+    assert escape.without_passwords(text) == shown

@@ -3,7 +3,8 @@
 * Events have constant names: `{"ts": ..., "level": "warning", "event": "gate_state", "to": ...}`.
 * Events are changes of state and faults. Single requests are in metrics and the audit log. Log
   lines are therefore rare, and writing them synchronously costs little.
-* The value of a field whose name suggests a secret is masked.
+* The value of a field whose name suggests a secret is masked, and so is the password of a URL
+  in the text of an error.
 * Lines of libraries get the event `library`, so that every line is JSON.
 """
 
@@ -18,6 +19,7 @@ from sidecar import escape
 
 LOGGER = "epochgate"
 _SECRET = re.compile(r"pass(word|wd|phrase)|secret|seed|token|private|credential|authorization")
+_ERROR_TEXTS = frozenset({"message", "traceback", "where", "why"})  # these can quote a URL
 _LEVELS = {
     "debug": logging.DEBUG,
     "info": logging.INFO,
@@ -65,6 +67,7 @@ EXPIRY = "expiry"
 TRUST_FILE = "trust_file"
 STATE_CREATED = "state_created"
 SETTING_IGNORED = "setting_ignored"
+VALUES_WITHHELD = "values_withheld"
 POD_INJECTED = "pod_injected"
 POD_REFUSED = "pod_refused"
 
@@ -95,6 +98,11 @@ EVENTS: Mapping[str, Event] = {
         "lists the reason codes of problems with peers.",
     ),
     EPOCH: Event(_INFO, "The sidecar uses a new epoch."),
+    VALUES_WITHHELD: Event(
+        _WARNING,
+        "The policy asks for credentials in audit records. The sidecar serves as usual, but leaves "
+        "out the values that `withheld` lists.",
+    ),
     TRUST: Event(_INFO, "The process uses a new version of the trust document."),
     TRUST_FILE: Event(
         ("info", "warning"),
@@ -233,6 +241,9 @@ class _Lines(logging.Formatter):
         line |= {key: _shown(key, value) for key, value in fields.items() if key not in line}
         if record.exc_info:
             line["traceback"] = self.formatException(record.exc_info)
+        for key in _ERROR_TEXTS:
+            if isinstance(text := line.get(key), str):
+                line[key] = escape.without_passwords(text)
         return escape.log_line(line)
 
 

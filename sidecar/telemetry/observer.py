@@ -50,7 +50,7 @@ class Observer:
 
     __slots__ = (
         "_causes", "_clock", "_failing_peers", "_log", "_metrics", "_peers", "_problems", "_seen",
-        "_served", "_snapshot", "diagnosis",
+        "_served", "_snapshot", "_warned_policy", "diagnosis",
     )  # fmt: skip
 
     def __init__(self, metrics: Metrics, log: Log, clock: Clock) -> None:
@@ -59,6 +59,7 @@ class Observer:
         self._seen: tuple[State, Reason | None] = (State.STARTING, Reason.STARTING)
         self._causes: set[Reason] = set()  # those that were logged since `_seen` changed
         self._served = False
+        self._warned_policy = ""
         self._peers: dict[str, dict[str, object]] = {}
         self._problems: dict[str, PeerProblem] = {}  # by peer: the latest one
         self._failing_peers: set[str] = set()
@@ -143,6 +144,13 @@ class Observer:
             self._log.info(
                 logs.EPOCH, seq=epoch.seq, sha256=epoch.sha256, policy=snapshot.policy.name
             )
+        policy = snapshot.policy
+        if policy.withheld and policy.sha256 != self._warned_policy:
+            self._warned_policy = policy.sha256
+            self._log.warning(
+                logs.VALUES_WITHHELD, policy=policy.name, withheld=list(policy.withheld),
+                advice="these would contain credentials; remove them from the policy",
+            )  # fmt: skip
 
     def _report_orders(self, before: Snapshot, snapshot: Snapshot) -> None:
         reported = {order.sha256 for order in before.orders.orders}

@@ -177,8 +177,10 @@ def _check_rules(name: str, raw: bytes, *, signed: bool) -> None:
         return
     problems = unmatchable_rules.find_problems(raw)
     if problems:
+        records = any(problem.startswith(unmatchable_rules.AUDIT) for problem in problems)
+        fault = "would record credentials" if records else "has rules that match no request"
         raise CeremonyError(
-            f"the new {name} has rules that match no request: {'; '.join(problems)}. If an earlier "
+            f"the new {name} {fault}: {'; '.join(problems)}. If an earlier "
             "epoch had it, return to that epoch: epochgate epoch rollback --to N"
         )
 

@@ -34,7 +34,9 @@ from sidecar.cli.manifests.value_types import (
     typed,
     words,
 )
+from sidecar.config.problem import Problem
 from sidecar.config.yaml_document import Items, Node, Table
+from sidecar.core.request import credential_headers
 from sidecar.core.rules import audit_policy, clause_check, policy_body
 from sidecar.core.rules.audit_policy import AuditPolicyBody
 from sidecar.core.rules.policy_body import (
@@ -88,7 +90,31 @@ def body(reader: ManifestReader, root: Node, other: _ReadOther | None) -> Policy
     if "rollout" in nodes:
         values["rollout"] = _rollout(reader, nodes["rollout"], values["rollout"], other)
     reader.raise_problems()
-    return PolicyBody(type=policy_body.TYPE, name=name, **values)
+    found = PolicyBody(type=policy_body.TYPE, name=name, **values)
+    _check_credentials(reader, nodes, found)
+    return found
+
+
+def _check_credentials(reader: ManifestReader, nodes: dict[str, Node], found: PolicyBody) -> None:
+    """Add a problem, for new files only, for each part that would record a credential."""
+    audit = nodes.get("audit")
+    listed = audit.items.get("headers") if isinstance(audit, Table) else None
+    headers = _items(listed, "spec.audit.headers")
+    for index, header in audit_policy.credential_headers(found.audit).items():
+        node, path = headers[index]
+        problem = (
+            f"{header!r} carries credentials and cannot be recorded; remove it, or record its "
+            "digest with spec.audit.subject"
+        )
+        reader.unmatchable.append(Problem(path, problem, node.origin))
+    annotations = _items(nodes.get("auditAnnotations"), "spec.auditAnnotations")
+    for index, header in clause_check.credential_annotations(found).items():
+        node, path = annotations[index]
+        problem = (
+            f"copies {header}, which can carry credentials, into the audit log; record only the "
+            "result of a test, such as 'authorization' in request.headers ? 'yes' : 'no'"
+        )
+        reader.unmatchable.append(Problem(path, problem, node.origin))
 
 
 def _check_rules(reader: ManifestReader, spec: Node | None, nodes: dict[str, Node]) -> None:
@@ -270,7 +296,7 @@ _AUDIT = mapping(
                 "uniqueItems": True,
                 "items": {
                     **_HEADERS.schema["items"],
-                    "not": {"enum": sorted(audit_policy.CREDENTIAL_HEADERS)},
+                    "not": {"pattern": credential_headers.PATTERN},
                 },
                 "description": _HEADERS.schema["description"],
             },

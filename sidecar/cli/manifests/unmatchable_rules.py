@@ -2,6 +2,8 @@
 
 New files with such rules are refused. Sidecars accept them, because policies that were signed
 before this check existed may contain some. RFC 3986, section 3.3, defines valid paths.
+
+Parts of a policy that would record credentials are treated in the same way.
 """
 
 import re
@@ -13,6 +15,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
 from sidecar.proxy.http1.request_parser import DENIED_METHODS, METHODS, TARGET
 
+AUDIT = "audit: "  # begins the line about a credential
 _NOT_IN_PATHS = re.compile(r'["<>\\{}\x7f]')
 _PERCENT = re.compile(r"%.{0,2}")
 
@@ -75,6 +78,8 @@ def _begin(kind: str) -> bytes:
 
 
 def _of_policy(body: PolicyBody) -> Iterator[str]:
+    for place in policy.recorded_credentials(body):
+        yield f"{AUDIT}{place} can carry credentials, so sidecars do not record it"
     for rule in body.rules:
         for path in rule.paths:
             if wrong := path_problem(path):

@@ -6,7 +6,8 @@ Rules:
   does not keep beats, and a response does not wait for the disk.
 * The caller (`subject`) and the tenant are recorded only as keyed digests, and only if exactly one
   header line names them (`head.single_value`). The key is never written to a log.
-* Headers that carry credentials cannot be listed.
+* A header that carries credentials is not recorded even if it is listed, because many people can
+  read the log.
 """
 
 import hmac
@@ -18,18 +19,11 @@ from msgspec import UNSET, UnsetType
 
 from sidecar.core.canonical import FieldName, Strict
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request.credential_headers import is_credential
 
 KEY_BYTES = 32
 HEADERS_MAX = 16
 VALUE_MAX_BYTES = 256  # longer header values are truncated in the record
-
-# These headers carry credentials, and many people can read the log.
-CREDENTIAL_HEADERS = frozenset(
-    {
-        "api-key", "authorization", "cookie", "parent-decision", "proxy-authorization",
-        "set-cookie", "x-api-key", "x-auth-token",
-    }
-)  # fmt: skip
 
 
 class AuditPolicyBody(Strict, frozen=True):
@@ -96,11 +90,12 @@ def compile_policy(body: AuditPolicyBody | UnsetType) -> AuditPolicy:
     if body is UNSET:
         return DEFAULT
     assert isinstance(body, AuditPolicyBody)
+    listed = () if body.headers is UNSET else body.headers
     return AuditPolicy(
         beats=body.beats is True,
         strict=body.durability == "strict",
         receipts=body.receipts is True,
-        headers=() if body.headers is UNSET else tuple(name.encode() for name in body.headers),
+        headers=tuple(name.encode() for name in listed if not is_credential(name)),
         paths=body.paths != "none",
         subject=_encode(body.subject),
         tenant=_encode(body.tenant),
@@ -110,14 +105,14 @@ def compile_policy(body: AuditPolicyBody | UnsetType) -> AuditPolicy:
 def problems(body: AuditPolicyBody) -> list[tuple[str, str]]:
     """Return all problems as (key, problem), for the author of the policy."""
     listed = () if body.headers is UNSET else body.headers
-    wrong = [
-        (f"headers[{index}]", f"{name!r} carries credentials and cannot be recorded")
-        for index, name in enumerate(listed)
-        if name in CREDENTIAL_HEADERS
-    ]
-    if len(set(listed)) < len(listed):
-        wrong.append(("headers", "lists a header twice"))
-    return wrong
+    return [("headers", "lists a header twice")] if len(set(listed)) < len(listed) else []
+
+
+def credential_headers(body: AuditPolicyBody | UnsetType) -> dict[int, str]:
+    """Return the listed headers that carry credentials, by their index."""
+    if not isinstance(body, AuditPolicyBody) or body.headers is UNSET:
+        return {}
+    return {index: name for index, name in enumerate(body.headers) if is_credential(name)}
 
 
 def parse_key(raw: bytes) -> bytes:

@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import path_patterns
 from sidecar.core.rules.clauses import or_empty
-from sidecar.core.rules.expression import checking
+from sidecar.core.rules.expression import checking, credential_flow
 from sidecar.core.rules.expression.checking import CheckedNode
 from sidecar.core.rules.expression.environment import DECLARED, VARIABLES
 from sidecar.core.rules.expression.value_types import BOOL, STRING, Type
@@ -46,6 +46,21 @@ def problems(body: PolicyBody) -> list[str]:
     if steps > STEPS_MAX:
         checker.problems.append(f"a request could cost {steps} steps, the limit is {STEPS_MAX}")
     return checker.problems
+
+
+def credential_annotations(body: PolicyBody) -> dict[int, str]:
+    """Return the header whose credential an annotation copies, by the index of the annotation.
+
+    The expressions must have no `problems`.
+    """
+    names = dict(credential_flow.NAMES)
+    for variable in or_empty(body.variables):
+        names[VARIABLES + variable.name] = credential_flow.content(variable.expression.code, names)
+    return {
+        index: header
+        for index, annotation in enumerate(or_empty(body.annotations))
+        if (header := credential_flow.content(annotation.value_expression.code, names).credential)
+    }
 
 
 class _ClauseChecker:

@@ -43,6 +43,7 @@ from sidecar.core.rules.path_patterns import PathIndex
 from sidecar.core.rules.policy_body import (
     DRAIN_MAX_MS,
     TYPE,
+    AnnotationBody,
     BudgetsBody,
     DrainBody,
     FieldValue,
@@ -74,6 +75,7 @@ __all__ = [
     "RuleBody",
     "check",
     "parse",
+    "recorded_credentials",
 ]  # fmt: skip
 
 MEDIA_TYPE = "application/vnd.epochgate.policy.v1+json"
@@ -114,6 +116,8 @@ class Policy:
         has_only_rules: Whether the policy has neither expressions nor a parent requirement.
         parent: Requirement for the parent decision of a request, or None.
         audit_policy: What the policy demands of audit records.
+        withheld: The listed headers and the annotations that are not recorded, because they would
+            contain credentials.
         rules: The rules in order.
         has_expressions: Whether the policy has expressions. If so, the gate calls `evaluate`,
             otherwise `match`.
@@ -137,6 +141,7 @@ class Policy:
         "rollout_variant",
         "rules",
         "sha256",
+        "withheld",
         "workload",
     )  # fmt: skip
 
@@ -162,7 +167,8 @@ class Policy:
         all_getters = clauses.variable_getters(body.variables, getters)
         validations = clauses.compile_validations(body.validations, all_getters)
         self.rules = tuple(Rule(rule, validations, all_getters) for rule in body.rules)
-        self._annotations = clauses.compile_annotations(body.annotations, all_getters)
+        self.withheld = recorded_credentials(body)
+        self._annotations = clauses.compile_annotations(_harmless_annotations(body), all_getters)
         has_clauses = any(rule.conditions or rule.validations for rule in self.rules)
         self.has_expressions = has_clauses or bool(self._annotations)
         self.has_only_rules = not self.has_expressions and self.parent is None
@@ -261,6 +267,19 @@ def check(body: PolicyBody) -> list[str]:
     return problems
 
 
+def recorded_credentials(body: PolicyBody) -> tuple[str, ...]:
+    """Return the names of the parts that would write credentials into audit records.
+
+    Commands refuse a new policy with such a part. A sidecar accepts it, because it may have been
+    signed before the rule was known, and leaves the values out.
+    """
+    keys = [annotation.key for annotation in clauses.or_empty(body.annotations)]
+    return (
+        *(f"header {name}" for name in audit_policy.credential_headers(body.audit).values()),
+        *(f"annotation {keys[index]}" for index in clause_check.credential_annotations(body)),
+    )
+
+
 def _check(body: PolicyBody) -> list[str]:
     problems = [] if body.type == TYPE else [f"_type is {body.type!r}, not {TYPE!r}"]
     names: set[str] = set()
@@ -276,6 +295,12 @@ def _check(body: PolicyBody) -> list[str]:
     if isinstance(body.audit, audit_policy.AuditPolicyBody):
         problems += [f"audit.{key}: {why}" for key, why in audit_policy.problems(body.audit)]
     return problems + clause_check.problems(body)
+
+
+def _harmless_annotations(body: PolicyBody) -> tuple[AnnotationBody, ...]:
+    copying = clause_check.credential_annotations(body)
+    listed = enumerate(clauses.or_empty(body.annotations))
+    return tuple(annotation for index, annotation in listed if index not in copying)
 
 
 def _first_unmet(

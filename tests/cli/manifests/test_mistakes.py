@@ -75,8 +75,8 @@ def check(tmp_path, text, problem, seen):
         ("parent: {required: ja, maxAge: 10s}", True,
          "6:22: spec.parent.required: 'ja' is not true or false"),
         ("audit: {headers: [authorization]}", True,
-         "6:20: spec.audit.headers[0]: 'authorization' carries credentials and cannot be "
-         "recorded"),
+         "6:21: spec.audit.headers[0]: 'authorization' carries credentials and cannot be "
+         "recorded; remove it, or record its digest with spec.audit.subject"),
         (f"rollout: {{percent: 150, otherwise: {ROOT}/policies/openai.yaml}}", True,
          "6:22: spec.rollout.percent: '150' must be a whole number from 0 to 100"),
         ("rollout: {percent: 10, otherwise: absent.yaml}", False,

@@ -50,7 +50,6 @@ def test_records_headers_is_true_if_any_header_is_recorded(key: str) -> None:
         ({"headers": ["a"] * (audit_policy.HEADERS_MAX + 1)}, "headers"),
         ({"headers": ["x-a", "x-a"]}, "twice"),
         ({"bodies": True}, "bodies"),
-        *(({"headers": [name]}, "credentials") for name in sorted(audit_policy.CREDENTIAL_HEADERS)),
     ],
 )
 def test_a_contradictory_audit_policy_is_refused(audit: dict[str, Any], why: str) -> None:
