@@ -1,4 +1,4 @@
-"""The aiohttp server behind the status port and behind the public port of an authority.
+"""The aiohttp server behind every HTTP port of Epochgate except those of the data plane.
 
 aiohttp logs each malformed request with a traceback and with what the client sent, and its response
 repeats those bytes and names the versions of Python and aiohttp. Middleware can't change that,
@@ -8,14 +8,20 @@ because such a request never reaches the application. This server answers 400 an
 import asyncio
 import socket
 import ssl
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from sidecar.telemetry.series import INVALID_REQUESTS
 
+_Handle = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 _CLIENT_ERRORS = (HttpProcessingError, web.RequestPayloadError)
+_BAD_REQUEST = (
+    b"HTTP/1.1 400 Bad Request\r\nServer: epochgate\r\nContent-Type: text/plain\r\n"
+    b"Content-Length: 12\r\nConnection: close\r\n\r\nBad Request\n"
+)
 
 
 class _RequestHandler(web.RequestHandler):
@@ -43,6 +49,26 @@ class _RequestHandler(web.RequestHandler):
         response = web.Response(status=400, text="Bad Request\n", headers={"Server": "epochgate"})
         response.force_close()
         return response
+
+    def data_received(self, data: bytes) -> None:
+        """Parse what the client has sent."""
+        try:
+            super().data_received(data)
+        except ValueError:  # the parser passes on what the library for URLs raises
+            self._refuse()
+
+    async def start(self) -> None:
+        """Answer the requests of the connection."""
+        try:
+            await super().start()
+        except ValueError:  # the host or the port of an absolute target is read only now
+            self._refuse()
+
+    def _refuse(self) -> None:
+        INVALID_REQUESTS.add()
+        if self.transport is not None:
+            self.transport.write(_BAD_REQUEST)
+        self.force_close()
 
     def log_exception(self, *args: object, **kwargs: object) -> None:
         """Log an exception, unless the client caused it."""
@@ -81,6 +107,17 @@ def _handler(server: web.Server, loop: asyncio.AbstractEventLoop) -> _RequestHan
     return _RequestHandler(server, loop=loop, access_log=None)  # type: ignore[arg-type]
 
 
+async def _check_expectation(handle: _Handle, request: web.BaseRequest) -> web.StreamResponse:
+    # aiohttp would repeat an unknown expectation in its response, and fail if that is not UTF-8.
+    if request.headers.get("Expect", "").lower() not in ("", "100-continue"):
+        raise HttpProcessingError
+    return await handle(request)
+
+
+async def _name_server(_: web.Request, response: web.StreamResponse) -> None:
+    response.headers["Server"] = "epochgate"  # the default names the versions of aiohttp and Python
+
+
 async def serve(
     app: web.Application, socks: Sequence[socket.socket], tls: ssl.SSLContext | None = None
 ) -> web.AppRunner:
@@ -89,8 +126,12 @@ async def serve(
     Returns:
         The runner. It knows the addresses, and its `cleanup()` closes the sockets.
     """
+    if _name_server not in app.on_response_prepare:
+        app.on_response_prepare.append(_name_server)
     runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=1)
     await runner.setup()
+    assert runner.server is not None
+    runner.server.request_handler = partial(_check_expectation, runner.server.request_handler)
     for sock in socks:
         await _Site(runner, sock, tls).start()
     return runner

@@ -142,7 +142,7 @@ class Histogram:
         return family
 
 
-# Counted by `http_server.py`, both in sidecars and in authorities.
+# Counted by `http_server.py`, in every role that has a port.
 INVALID_REQUESTS = Counter(
     "epochgate_port_invalid_requests_total",
     "Requests to the status port or the public port that were not valid HTTP.",

@@ -6,7 +6,7 @@ from prometheus_client.metrics_core import Metric
 
 from sidecar.console.peers import PeerWatcher
 from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import Counter, Gauge
+from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
 
 _PREFIX = "epochgate_console_"
 
@@ -39,5 +39,5 @@ class ConsoleMetrics(process_metrics.ProcessMetrics):
         refused = Counter(f"{_PREFIX}refused_requests_total", "Refused requests.", "reason")
         for reason, count in self._refused.items():
             refused.add(reason, count=count)
-        for series in (refused, *process_metrics.series()):
+        for series in (refused, INVALID_REQUESTS, *process_metrics.series()):
             yield series.family()

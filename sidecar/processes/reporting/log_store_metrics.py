@@ -6,7 +6,7 @@ from typing import Protocol
 from prometheus_client.metrics_core import Metric
 
 from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import Counter, Gauge
+from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
 
 _PREFIX = "epochgate_log_store_"
 
@@ -39,7 +39,7 @@ class LogStoreMetrics(process_metrics.ProcessMetrics):
 
     def collect(self) -> Iterator[Metric]:
         """Yield all metrics with their present values."""
-        for series in (*self.series(), *process_metrics.series()):
+        for series in (*self.series(), INVALID_REQUESTS, *process_metrics.series()):
             yield series.family()
 
     def series(self) -> Iterator[Counter | Gauge]:
