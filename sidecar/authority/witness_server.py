@@ -17,14 +17,14 @@ Source: C2SP tlog-witness.
 """
 
 import asyncio
-import re
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
+from weakref import WeakValueDictionary
 
 from aiohttp import web
 
-from sidecar.authority.witness_store import WitnessedLog, WitnessStore, log_digest
+from sidecar.authority.witness_store import AUDIT_LOG, WitnessedLog, WitnessStore, log_digest
 from sidecar.clock import Clock
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer.fleet import Member
@@ -39,10 +39,6 @@ FOLDER = "witness"
 MS_PER_S = 1000
 _TEXT = "text/plain"
 
-# `core/log/checkpoint.origin` makes these names. The suffixes for several processes are defined in
-# `processes/sidecar_with_workers.py`.
-_LOG = re.compile(r"epochgate/([^/]+)/(.+-[0-9a-f]{16})(?:-follower|-worker-[0-9]{1,2})?")
-
 
 def log_key(origin: str, domain: str, members: Iterable[Member]) -> PublicKey | None:
     """Return the key of the instance that a log belongs to, or None if no such instance reports.
@@ -53,10 +49,10 @@ def log_key(origin: str, domain: str, members: Iterable[Member]) -> PublicKey | 
         members: The instances that report. Their names end with the IDs of their keys, so no
             instance can use the name of another.
     """
-    match = _LOG.fullmatch(origin)
-    if match is None or match[1] != domain:
+    match = AUDIT_LOG.fullmatch(origin)
+    if match is None or match["domain"] != domain:
         return None
-    keys = (member.report.body.public for member in members if member.name == match[2])
+    keys = (member.report.body.public for member in members if member.name == match["instance"])
     return next((PublicKey(bytes.fromhex(public)) for public in keys), None)
 
 
@@ -92,7 +88,7 @@ class WitnessServer:
         self._on_damaged = on_damaged
         self._logs: dict[str, WitnessedLog] = {}  # by the digest of the name
         self._damaged: set[str] = set()
-        self._locks: dict[str, asyncio.Lock] = {}
+        self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
     def use_key(self, key: Signer) -> None:
         """Cosign with this key from now on. The stored checkpoints stay binding."""
@@ -133,7 +129,7 @@ class WitnessServer:
         refusal = tlog_witness.check_submission(submission, log.key, log.latest)
         if refusal is not None:
             return _refusal_response(refusal)
-        if log.latest is None and self._store.is_full:
+        if log.latest is None and not await self._has_room(log.key.name):
             return web.Response(status=503, text="too many logs\n")
         signed = note.keep_signature(submission.note, log.key)
         line = self._sign_checkpoint(note.unverified_text(submission.note))
@@ -143,6 +139,10 @@ class WitnessServer:
         await asyncio.to_thread(self._store.save, updated)
         self._logs[name] = updated
         return web.Response(text=line, content_type=_TEXT, charset="utf-8")
+
+    async def _has_room(self, origin: str) -> bool:
+        async with self._lock(""):  # the store counts the logs in one thread at a time
+            return await asyncio.to_thread(self._store.has_room, origin)
 
     def _sign_checkpoint(self, text: str) -> str:
         time_s = self._clock().wall // MS_PER_S

@@ -8,11 +8,18 @@ Rules:
   file. Starting again without it could cosign a second history.
 * If the files are deleted, the witness forgets the logs, and this cannot be detected. A witness
   that has lost its files needs a new key.
+* One service can take at most seven eighths of the room that the others leave, in number of logs
+  and in space on the volume. A stolen pod can invent instances of its service, and must neither
+  keep the new logs of other services out nor fill the volume of the authority.
 
 Source: C2SP tlog-witness ("must persist the new checkpoint before responding").
 """
 
+import contextlib
 import hashlib
+import re
+import shutil
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -30,6 +37,15 @@ from sidecar.core.reason import ProtocolError, Reason
 TYPE = "urn:epochgate:witnessed:v1"
 MAX_BYTES = 2 * note.MAX_BYTES
 LOGS_MAX = 65_536  # limits the disk usage if someone invents instances
+LOG_DISK_BYTES = 4 * atomic_file.MARGIN_BYTES  # a file and its spare, with their reserved space
+SHARE_FACTOR = 7  # a service may have this many logs for each one that there is still room for
+
+# `core/log/checkpoint.origin` makes these names. The suffixes for several processes are defined in
+# `processes/sidecar_with_workers.py`.
+AUDIT_LOG = re.compile(
+    r"epochgate/(?P<domain>[^/]+)/(?P<instance>(?P<service>.+)-[0-9a-f]{16})"
+    r"(?:-follower|-worker-[0-9]{1,2})?"
+)
 
 
 class _File(Strict, frozen=True):
@@ -59,6 +75,11 @@ def log_digest(origin: str) -> str:
     return hashlib.sha256(origin.encode()).hexdigest()
 
 
+def _service(origin: str) -> str:
+    match = AUDIT_LOG.fullmatch(origin)
+    return "" if match is None else match["service"]
+
+
 class WitnessStore:
     """The files of a witness.
 
@@ -76,11 +97,27 @@ class WitnessStore:
         self._folder = folder
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         self.known_logs = {path.stem for path in folder.glob("*.json")}
+        self._services: dict[str, str] = {}  # by the digest of the log's name; read when needed
+        self._counts = Counter[str]()
 
-    @property
-    def is_full(self) -> bool:
-        """Whether no more logs are accepted."""
-        return len(self.known_logs) >= LOGS_MAX
+    def has_room(self, origin: str) -> bool:
+        """Return whether a new log is accepted. This blocks, so call it outside the event loop."""
+        on_disk = shutil.disk_usage(self._folder).free // LOG_DISK_BYTES
+        most = SHARE_FACTOR * min(LOGS_MAX - len(self.known_logs), on_disk)
+        if len(self.known_logs) < most:
+            return True
+        for name in self.known_logs - self._services.keys():
+            self._services[name] = service = self._read_service(name)
+            self._counts[service] += 1
+        return self._counts[_service(origin)] < most
+
+    def _read_service(self, name: str) -> str:
+        with contextlib.suppress(OSError, msgspec.DecodeError, UnicodeError):
+            return _service(msgspec.json.decode(self._read(name), type=_File).origin)
+        return ""
+
+    def _read(self, name: str) -> bytes:
+        return self.path(name).read_bytes()
 
     def path(self, name: str) -> Path:
         """Return the path of a log's file, by the digest of the log's name."""
@@ -96,7 +133,7 @@ class WitnessStore:
             ProtocolError: STATE_CORRUPT.
             OSError: the file cannot be read.
         """
-        raw = self.path(name).read_bytes()
+        raw = self._read(name)
         try:
             body = canonical.load(raw.removesuffix(b"\n"), _File, MAX_BYTES)
             key = NoteKey(body.origin, PublicKey(bytes.fromhex(body.public)))

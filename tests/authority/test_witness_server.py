@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
+from types import SimpleNamespace
 
 import aiohttp
 import pytest
@@ -172,6 +173,25 @@ async def test_the_number_of_logs_is_limited(
 ) -> None:
     monkeypatch.setattr(witness_store, "LOGS_MAX", 0)
     assert (await ask(server, body(0, 5)))[0] == 503
+
+
+@pytest.mark.parametrize("limit", ["number", "space"])
+def test_one_service_cannot_take_all_the_room(tmp_path, monkeypatch, limit):
+    def usage(_):
+        return SimpleNamespace(free=(16 - len(store.known_logs)) * witness_store.LOG_DISK_BYTES)
+
+    if limit == "number":
+        monkeypatch.setattr(witness_store, "LOGS_MAX", 16)
+    else:
+        monkeypatch.setattr(witness_store.shutil, "disk_usage", usage)
+    monkeypatch.setattr(atomic_file, "sync", lambda _: None)
+    for number in range(16):
+        store = witness_store.WitnessStore(tmp_path)  # the count survives a restart
+        origin = f"epochgate/test/stolen-{number:016x}-worker-1"
+        if store.has_room(origin):
+            store.save(witness_store.WitnessedLog(note.NoteKey(origin, KEY.public), b"note"))
+    assert len(store.known_logs) == 14
+    assert store.has_room(f"epochgate/test/chat-{0:016x}")
 
 
 def test_the_key_of_a_log_comes_from_the_report_of_its_instance() -> None:
