@@ -12,6 +12,9 @@ import os
 import signal
 import sys
 
+# Replaces the caller's umask, so that a file has the same mode on every machine: 0644, or the more
+# private one that the code names for it.
+UMASK = 0o022
 _STANDARD_ERROR = 2
 
 
@@ -45,8 +48,14 @@ def _open_standard_streams() -> None:
 
 def main() -> None:
     """Hand `run ...` to the processes and its help and anything else to the command line."""
-    if sys.argv[1:2] == ["run"] and not {"-h", "--help"} & set(sys.argv):
+    is_role = sys.argv[1:2] == ["run"] and not {"-h", "--help"} & set(sys.argv)
+    if is_role:
         end_on_signals()
+    from sidecar.processes.system import core_files  # noqa: PLC0415, after the signals
+
+    core_files.disable()
+    os.umask(UMASK)
+    if is_role:
         _open_standard_streams()
         if sys.argv[2:3] == ["agent"]:  # it must not pay for asyncio and the configuration
             from sidecar.processes.agent import run_agent  # noqa: PLC0415

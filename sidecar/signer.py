@@ -23,7 +23,7 @@ from typing import Protocol
 from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
-from sidecar import atomic_file, file_kind, saved_text
+from sidecar import atomic_file, bounded_read, file_kind, saved_text
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Sha256, Strict
 from sidecar.core.envelope import KeyId, PublicKey
@@ -148,6 +148,7 @@ class CommandSigner:
                 stdout=subprocess.PIPE,
                 timeout=self._timeout_s,
                 check=False,
+                umask=_GROUP | _OTHERS,  # it may store a session of the device
             )
         except subprocess.TimeoutExpired:
             raise KeyFileError(f"{self}: no answer within {self._timeout_s} s") from None
@@ -244,7 +245,7 @@ def restrict_access(path: Path) -> bool:
 def _load(path: Path, forbidden: int) -> FileSigner:
     try:
         mode = path.stat().st_mode
-        raw = path.read_bytes()
+        raw = bounded_read.SECRET.read(path)
     except PermissionError as error:
         raise KeyFileRefusedError(f"{path}: cannot be read: {error.strerror}") from None
     except OSError as error:

@@ -131,6 +131,7 @@ def get(
     if out is None:
         console.print_document(content)
         return
+    out.touch(0o640)  # the record can contain personal data
     out.write_bytes(content)
     console.print_text(
         f"record {index} of {proved.checkpoint.size}, log {proved.checkpoint.origin}: {out}"

@@ -35,7 +35,7 @@ from sidecar.processes.parts.fence_key import fence_signer
 from sidecar.processes.parts.state_changes import StateChangeWatcher
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError
-from sidecar.processes.system import signals
+from sidecar.processes.system import core_files, signals
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.worker_config import HURRY, REPORT_S, WorkerConfig, WorkerStatus, receive
 from sidecar.signer import KeyFileError
@@ -243,6 +243,7 @@ def main(descriptor: int) -> int:
     Returns:
         The exit status.
     """
+    core_files.disable()  # a new program is dumpable again
     with socket.socket(fileno=descriptor) as channel:
         try:
             uvloop.run(run_worker(channel))

@@ -147,7 +147,7 @@ def _ends_at(log: Path, size: int) -> bool:
 def _copy_files(log: Path, to: Path, progress: Progress | None) -> bool:
     """Copy the files of a log; return False if it was pruned meanwhile."""
     shutil.rmtree(to, ignore_errors=True)
-    to.mkdir()
+    to.mkdir(0o750)  # records can contain personal data
     _copy_small_files(log, to, SMALL_FILES)
     try:
         # From the newest to the oldest: a segment is complete as soon as the next one has a record.

@@ -159,6 +159,7 @@ def _export(
     raw, checkpoint = _newest_checkpoint(folder, key)
     if start.pruned:
         raise PrunedError(f"records 0 to {start.pruned - 1} were pruned")
+    to.mkdir(0o750, parents=True, exist_ok=True)  # records can contain personal data
     tiler, size, lines = Tiler(), 0, segments.first_lines(folder, 0, checkpoint.size)
     while entries := list(islice(lines, WIDTH)):
         for name, content in tiler.extend(entries, list(map(merkle.leaf_hash, entries))):
