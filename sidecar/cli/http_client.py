@@ -16,8 +16,9 @@ def check_url(url: str) -> None:
     """Check the value of --url.
 
     Raises:
-        CliError: the URL begins with neither http:// nor https://.
+        CliError: the URL begins with neither http:// nor https://, or has a user or a password.
     """
+    _refuse_credentials(url)
     if not url.startswith(("http://", "https://")):
         raise CliError(f"--url: {url[:80]!r} must begin with http:// or https://", USAGE)
 
@@ -28,12 +29,21 @@ def open_url(url: str, timeout_s: float) -> HTTPResponse:
     Raises:
         OSError: the server can't be reached, or HTTPError: it answered with an error status.
         ValueError: the URL is malformed.
+        CliError: the URL has a user or a password.
     """
+    _refuse_credentials(url)
     direct = (
         [urllib.request.ProxyHandler({})] if is_this_machine(urlsplit(url).hostname or "") else []
     )
     reply: HTTPResponse = urllib.request.build_opener(*direct).open(url, timeout=timeout_s)
     return reply
+
+
+def _refuse_credentials(url: str) -> None:
+    # urllib would take them for a part of the host, ask DNS for it, and quote it in its error.
+    if "@" in url.split("://", 1)[-1].partition("/")[0]:
+        message = "the URL has a user or a password, which this command can't send; remove them"
+        raise CliError(message, USAGE)
 
 
 def is_this_machine(host: str) -> bool:
