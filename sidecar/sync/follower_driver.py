@@ -18,15 +18,17 @@ from typing import Protocol
 from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import events as ev
+from sidecar.core.follower.delivery.report_writer import ReportWriter
 from sidecar.core.follower.follower import Follower
 from sidecar.core.lease import clock_watch
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
-from sidecar.core.peers.fault import PeerError, PeerProblem
+from sidecar.core.peers.fault import PeerError, PeerFault, PeerProblem
 
 HINT_GAP_S = 0.02
 NONCE_BYTES = 32
+WRITE_REPLY_BYTES = 256
 LAST_REPORT_S = 0.3  # longest wait for the peers when the sidecar ends
 RESUBSCRIBE_S = 1.0  # average pause before a new subscription
 
@@ -34,10 +36,10 @@ RESUBSCRIBE_S = 1.0  # average pause before a new subscription
 class PeerReader(Protocol):
     """A peer, as the driver uses it."""
 
-    async def execute(
+    async def write_and_read(
         self, command: ev.ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], bool]:
-        """Write and read. Return the values by key, and whether the peer accepted all writes.
+    ) -> tuple[Mapping[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]:
+        """Return the values by key, and for each write why it was refused, or None.
 
         `tag` identifies the reply. This raises PeerError, also after the timeout of the peer.
         """
@@ -160,10 +162,10 @@ class FollowerDriver:
         """Tell the fleet that this sidecar was shut down, so that no command waits for it."""
         if not self._local_status().is_draining:
             return
-        if writes := self._follower.write_report(self._round_due(), self._clock()):
+        if writer := self._follower.make_report(self._round_due(), self._clock()):
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAST_REPORT_S):
-                    await write_to_peers(self._peers, writes, self._random_bytes)
+                    await write_to_peers(self._peers, writer, self._random_bytes)
 
     def _jitter(self) -> float:
         return int.from_bytes(self._random_bytes(2)) / 0xFFFF
@@ -172,12 +174,12 @@ class FollowerDriver:
         while True:
             command = await self._reads[peer].get()
             try:
-                values, wrote = await self._peers[peer].execute(command, self._random_bytes(16))
+                reply = await _exchange(self._peers[peer], command, self._random_bytes(16))
             except PeerError as error:
                 self._notify(PeerProblem(peer, error.kind, error.detail))
                 self._events.put_nowait(ev.PeerFailed(peer, command.round, error.kind))
             else:
-                self._events.put_nowait(ev.PeerReplied(peer, command.round, values, wrote))
+                self._events.put_nowait(reply)
 
     async def _store_loop(self) -> None:
         loop = asyncio.get_running_loop()
@@ -228,12 +230,24 @@ class FollowerDriver:
 
 
 async def write_to_peers(
-    peers: Mapping[PeerId, PeerReader], writes: ev.Writes, random_bytes: Callable[[int], bytes]
+    peers: Mapping[PeerId, PeerReader], writer: ReportWriter, random_bytes: Callable[[int], bytes]
 ) -> None:
-    """Run the same commands on all peers, outside a round. Peers that fail are left out."""
+    """Write the latest report to all peers, outside a round. Peers that fail are left out."""
 
     async def write(peer: PeerId) -> None:
+        is_due = True  # true at most twice: a second denial in a row ends the attempts
         with suppress(PeerError):
-            await peers[peer].execute(ev.ReadPeer(peer, 0, (), (), 0, (), writes), random_bytes(16))
+            while is_due:
+                command = ev.ReadPeer(peer, 0, (), (), WRITE_REPLY_BYTES, (), writer.commands(peer))
+                reply = await _exchange(peers[peer], command, random_bytes(16))
+                is_due = writer.on_written(
+                    peer, is_accepted=reply.writes_accepted, is_denied=reply.writes_denied
+                )
 
     await asyncio.gather(*(write(peer) for peer in peers))
+
+
+async def _exchange(peer: PeerReader, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
+    values, faults = await peer.write_and_read(command, tag)
+    is_accepted, is_denied = not any(faults), PeerFault.DENIED in faults
+    return ev.PeerReplied(command.peer, command.round, values, is_accepted, is_denied)

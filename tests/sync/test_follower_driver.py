@@ -80,9 +80,9 @@ class Peer:
         self.written: list[WriteCommand] = []
         self.hinted = asyncio.Event()
 
-    async def execute(
+    async def write_and_read(
         self, want: ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], bool]:
+    ) -> tuple[Mapping[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]:
         self.reads += 1
         if self.fails:
             raise PeerError(PeerFault.TIMEOUT, "silent")
@@ -93,7 +93,8 @@ class Peer:
             for key in (*want.strings, *want.hashes)
             if (raw := kept.get(key)) is not None
         }
-        return {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}, self.takes
+        faults = tuple(None if self.takes else PeerFault.REFUSED for _ in want.writes)
+        return {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}, faults
 
     async def hints(self, channel: str) -> AsyncIterator[None]:
         while True:

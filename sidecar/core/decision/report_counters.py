@@ -147,6 +147,12 @@ def has_own_digest_key(counters: Mapping[str, int]) -> bool:
     return bool(_names(_OWN_DIGEST_KEY, counters))
 
 
+def encode_ways(*, shared: int, pod: int) -> dict[str, int]:
+    """Return the counters for the number of peers on which a sidecar writes in each way."""
+    numbers = {"shared-key-peers": shared, "pod-key-peers": pod}
+    return {name: number for name, number in numbers.items() if number}
+
+
 def _flags(prefix: str, names: Iterable[str]) -> dict[str, int]:
     # One invalid name would make the report invalid, and the sidecar could lose its lease.
     valid = [prefix + _NOT_IN_NAMES.sub("-", name.lower()) for name in names]

@@ -23,7 +23,7 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.report import AuditHead
 from sidecar.core.reason import Reason
 
-WriteCommand = tuple[str | bytes, ...]  # SET, HSET, HDEL, DEL or PUBLISH, and its arguments
+WriteCommand = tuple[str | bytes, ...]  # a command such as HSET or PSETEX, and its arguments
 Writes = tuple[WriteCommand, ...]
 
 
@@ -98,12 +98,14 @@ class PeerReplied:
         values: Redis key -> values. A string has one value or none, a hash has all its values. A
             single field of a hash has the key `redis_keys.field_name`.
         writes_accepted: Whether the peer accepted all writes.
+        writes_denied: Whether it refused one because the account lacks the permission.
     """
 
     peer: PeerId
     round: int
     values: Mapping[str, tuple[bytes, ...]]
     writes_accepted: bool = True
+    writes_denied: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,6 +159,7 @@ class ReadPeer:
         max_bytes: Longest reply. A longer one is not buffered and counts as a failure.
         fields: Single fields of hashes, as (key, field).
         writes: Commands to run first. If the peer denies them, it is read all the same.
+        before_writes: Keys of strings that are read before the writes replace them.
     """
 
     peer: PeerId
@@ -166,6 +169,7 @@ class ReadPeer:
     max_bytes: int
     fields: tuple[tuple[str, str], ...] = ()
     writes: tuple[WriteCommand, ...] = ()
+    before_writes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,6 +206,7 @@ class RoundEnded:
         faults: Reasons why parts of replies were dropped or no lease was granted, sorted by code.
         findings: Peer -> all its results. `results` contains only the first one.
         beats: The verified beats of each peer, from which operators learn who is at fault.
+        ways: Peer -> where the sidecar writes on it: `shared-keys`, `pod-keys` or `denied`.
     """
 
     round: int
@@ -211,6 +216,7 @@ class RoundEnded:
     faults: tuple[Reason, ...]
     findings: Mapping[PeerId, tuple[str, ...]] = field(default_factory=dict)
     beats: BeatsRead | None = field(default=None, compare=False, repr=False)
+    ways: Mapping[PeerId, str] = field(default_factory=dict, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

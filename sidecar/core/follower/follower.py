@@ -28,6 +28,7 @@ from typing import assert_never
 from sidecar.core.decision.snapshot import Hold, Snapshot
 from sidecar.core.follower import events as ev
 from sidecar.core.follower import lifecycle as steps
+from sidecar.core.follower.delivery.report_writer import ReportWriter
 from sidecar.core.follower.follower_config import JITTER, FollowerConfig
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator, LeaseGrant
 from sidecar.core.follower.lifecycle import LifecycleTracker
@@ -128,10 +129,8 @@ class Follower:
         self._round = Round(self._round.number + 1, now, event.jitter, peers)
         self._lifecycle.begin(now, self._state_evidence)
         self._reply_evaluator.trim_caches()
-        writes = self.write_report(event, now)
-        return [
-            self._reply_evaluator.read_round(peer, self._round.number, writes) for peer in peers
-        ]
+        self._round.is_reporting = self.make_report(event, now) is not None
+        return [self._reply_evaluator.read_peer(peer, self._round) for peer in peers]
 
     def _read_orders(self, event: ev.RoundDue | ev.PeerHinted) -> list[ev.Command]:
         """Read only the orders of the peer that sent a hint, so that a halt waits for no round."""
@@ -157,6 +156,8 @@ class Follower:
         if isinstance(event, ev.PeerFailed):
             current_round.results[event.peer] = (event.kind,)
         elif key is None:
+            if again := self._reply_evaluator.read_again(event, current_round, now):
+                return [*self._add_orders(self._reply_evaluator.verify_orders(event, now)), again]
             commands += self._count_reply(event, now)
         else:
             store = self._lease_evaluator.content_store
@@ -294,15 +295,13 @@ class Follower:
         starts = before.lease is None and before.no_lease_reason is Reason.STARTING
         if starts and not self._is_lease_pending:
             self._snapshot = replace(before, no_lease_reason=Reason.NOT_SYNCED)
-        self._snapshot = replace(
-            self._snapshot, faults=ended.sorted_faults, unmet=ended.sorted_unmet
-        )
+        self._snapshot = ended.with_faults(self._snapshot)
         commands = self._publish() if self._snapshot_with_holds() != before else []
         if ended.unmet:
             commands += self._lifecycle.failed(now, ended.sorted_unmet)
         if self._state.dirty:
             commands += self._store_state(None)
-        commands.append(ended.summary(outcome, spent_ms, self._reply_evaluator.beats_read(ended)))
+        commands.append(self._reply_evaluator.summary(ended, outcome, spent_ms))
         pause_ms = int(self._lease_evaluator.poll_ms * (1 + JITTER * (2 * ended.jitter - 1)))
         commands.append(ev.WakeAfter(0 if self._next_round_due else max(1, pause_ms - spent_ms)))
         return commands
@@ -326,14 +325,15 @@ class Follower:
         self._snapshot = replace(self._snapshot, lease=None, no_lease_reason=reason)
         return self._publish()
 
-    def write_report(self, due: ev.RoundDue | ev.PeerHinted, now: Now) -> ev.Writes:
-        """Return the commands that write the report of this sidecar to a peer."""
+    def make_report(self, due: ev.RoundDue | ev.PeerHinted, now: Now) -> ReportWriter | None:
+        """Make a report if one is due, and return what writes it, or None if there are none."""
         if self._reporter is None or not due.nonce:
-            return ()
+            return None
         state, trust = self._state, TrustRef(version=self._trust.version, sha256=self._trust.sha256)
         local = self._lifecycle.latest, self._integrity.for_report, state.name_evidence(due.status)
         content = ReportContent(trust, state.halts, self._snapshot, *local)
-        return self._reporter.write_report(due.nonce, content, now)
+        self._reporter.make_report(due.nonce, content, now)
+        return self._reporter.writer
 
     def _snapshot_with_holds(self) -> Snapshot:
         holds = (*self._beat_holds, *self._integrity.holds(self._snapshot, self._now))
@@ -368,9 +368,7 @@ class Follower:
         if self._last_store_failed:
             self._state.dirty = True  # the end of the next round tries again
             self._round.add_unmet(Reason.STATE_UNWRITABLE)
-            self._snapshot = replace(
-                self._snapshot, faults=self._round.sorted_faults, unmet=self._round.sorted_unmet
-            )
+            self._snapshot = self._round.with_faults(self._snapshot)
             return self._publish()
         commands: list[ev.Command] = []
         if stored.grant is not None:

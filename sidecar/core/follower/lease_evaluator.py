@@ -96,6 +96,7 @@ class LeaseEvaluator:
     lease_terms: LeaseTerms
     quorum: int
     content_store: ContentStore
+    reporter: Reporter | None
 
     def __init__(
         self, trust: Trust, config: FollowerConfig, state: FollowerState, last_wall: WallMs
@@ -104,8 +105,10 @@ class LeaseEvaluator:
         self._state = state
         self.clock_watch = ClockWatch(config.step_ms, last_wall)
         self.integrity = RuntimeIntegrity(config.integrity_max_age_ms)
-        identity, every_ms = config.identity, report_interval_ms(config.poll_ms)
-        self.reporter = None if identity is None else Reporter(identity, trust.domain, every_ms)
+        self.reporter = None
+        if config.identity is not None:
+            every_ms = report_interval_ms(config.poll_ms)
+            self.reporter = Reporter(config.identity, trust.domain, every_ms, len(config.peers))
         self.newest_epoch = NewestEpoch()
         self.agreed_epoch: Epoch | None = None
         self.poll_ms = config.poll_ms
@@ -376,5 +379,5 @@ class LeaseEvaluator:
         return reasons
 
     def reported_at(self, beat: Beat) -> Now | None:
-        """Return both clocks from when the report was made that a beat covers, or None."""
+        """Return both clocks from when the nonce was drawn that a beat covers, or None."""
         return None if self.reporter is None else self.reporter.reported_at(beat)

@@ -3,17 +3,20 @@
 `reply_verifier` checks signatures and dates. This module compares the verified objects with the
 stored state and with earlier replies, and applies the freshness that the terms require. It decides
 and stores nothing.
+
+A peer is asked a second time in one round if it denied the write, or if the leaf of this sidecar
+has moved to another block. Only the orders of its first reply count then.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from sidecar.core.follower.events import Conflict, PeerReplied, ReadPeer, WriteCommand
+from sidecar.core.follower.events import Conflict, PeerReplied, ReadPeer, RoundEnded, WriteCommand
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator
 from sidecar.core.follower.reply_verifier import ReplyVerifier, VerifiedReply
 from sidecar.core.follower.round import Round
 from sidecar.core.follower.state import FollowerState
-from sidecar.core.instant import Now
+from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.lease.authority_watch import BeatsRead
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import Beat
@@ -23,6 +26,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
 
 READ_MAX_BYTES = 4 * 1024 * 1024  # of one reply; 256 halts and a few beats need less than 3 MiB
+PROMPT_PART = 4  # a reply is prompt if it takes less than the poll interval divided by this
+SLOW_REPEAT_GAP_MS = 10_000  # between two second reads of a peer whose reply was not prompt
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,6 +66,7 @@ class ReplyEvaluator:
         self._state = state
         self._lease_evaluator = evaluator
         self._reporter = evaluator.reporter
+        self._slow_repeat_at: dict[PeerId, BootNs] = {}
         self.set_trust(evaluator.trust)
 
     def set_trust(self, trust: Trust) -> None:
@@ -79,10 +85,44 @@ class ReplyEvaluator:
         """
         strings, hashes = self._verifier.keys_to_read()
         strings = (*strings, self._successor_key)
-        fields: tuple[tuple[str, str], ...] = ()
-        if self._reporter is not None and writes:
-            fields = self._reporter.proof_fields(self._verifier.issuers)
-        return ReadPeer(peer, number, strings, hashes, READ_MAX_BYTES, fields, writes)
+        if self._reporter is None or not writes:
+            return ReadPeer(peer, number, strings, hashes, READ_MAX_BYTES, (), writes)
+        fields = self._reporter.proof_fields(peer, self._verifier.issuers)
+        own = self._reporter.take_keys_to_inspect(peer)
+        return ReadPeer(peer, number, strings, hashes, READ_MAX_BYTES, fields, writes, own)
+
+    def read_peer(self, peer: PeerId, current: Round) -> ReadPeer:
+        """Return the command that writes the report of a round to a peer, and reads the peer."""
+        reporter = self._reporter if current.is_reporting else None
+        writes = () if reporter is None else reporter.writer.commands(peer)
+        return self.read_round(peer, current.number, writes)
+
+    def read_again(self, event: PeerReplied, current: Round, now: Now) -> ReadPeer | None:
+        """Return the second read of a peer in this round, or None if its reply counts as it is."""
+        peer, reporter = event.peer, self._reporter
+        if reporter is None or not current.is_reporting:
+            return None
+        has_new_way = reporter.writer.on_written(
+            peer, is_accepted=event.writes_accepted, is_denied=event.writes_denied
+        )
+        has_moved = reporter.leaves.follow_indexes(peer, event.values, self._verifier.issuers)
+        if not (has_new_way or has_moved) or peer in current.read_twice:
+            return None
+        # A round waits for all peers, so a slow peer must not be able to double each of them.
+        if current.spent_ms(now) * PROMPT_PART >= self._lease_evaluator.poll_ms:
+            last = self._slow_repeat_at.get(peer)
+            if last is not None and now.boot - last < SLOW_REPEAT_GAP_MS * NS_PER_MS:
+                return None
+            self._slow_repeat_at[peer] = now.boot
+        current.read_twice.add(peer)
+        current.waiting[peer] = None
+        return self.read_peer(peer, current)
+
+    def summary(self, ended: Round, outcome: str, spent_ms: int) -> RoundEnded:
+        """Return what operators are told about a round."""
+        summary = ended.summary(outcome, spent_ms, self.beats_read(ended))
+        ways = {} if self._reporter is None else self._reporter.writer.ways
+        return replace(summary, ways=ways)
 
     def read_orders(self, peer: PeerId, number: int) -> ReadPeer:
         """Return the command that reads only the halts and clears of a peer."""
@@ -164,7 +204,8 @@ class ReplyEvaluator:
         if self._reporter is None:
             return {}
         beats = [beat for beat, _ in (*reply.beats, *reply.stale)]
-        faults = {beat.sha256: self._reporter.read_proof(event.values, beat) for beat in beats}
+        read = self._reporter.read_proof
+        faults = {beat.sha256: read(event.peer, event.values, beat) for beat in beats}
         return {sha256: reason for sha256, reason in faults.items() if reason is not None}
 
     def _mark_stale_beats(self, reply: VerifiedReply, now: Now) -> None:

@@ -5,7 +5,9 @@ round are entered here.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 
+from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower.events import ReadPeer, RoundEnded
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease import quorum
@@ -37,6 +39,8 @@ class Round:
         faults: Reasons why parts of replies were dropped, in the order of their appearance.
         fetched_keys: (peer, key) that was requested -> reason to report if the content is wrong.
         acked: Peers that accepted all writes.
+        is_reporting: Whether the round writes a report.
+        read_twice: Peers that were asked a second time in this round.
         unmet: Reasons why no lease was granted, in the order of their appearance.
         is_void: Whether the trust document or a clock has changed since the round was sent. Such a
             round grants no lease.
@@ -46,9 +50,11 @@ class Round:
         "acked",
         "faults",
         "fetched_keys",
+        "is_reporting",
         "is_void",
         "jitter",
         "number",
+        "read_twice",
         "results",
         "sent",
         "unmet",
@@ -69,7 +75,8 @@ class Round:
         self.fetched_keys: dict[tuple[PeerId, str], Reason] = {}
         self.acked: set[PeerId] = set()
         self.unmet: dict[Reason, None] = {}
-        self.is_void = False
+        self.is_void = self.is_reporting = False
+        self.read_twice: set[PeerId] = set()
 
     def tally(self, need: int) -> Agreement | NoQuorum | Split:
         """Count the votes so far; `need` is the number of peers that must agree."""
@@ -131,6 +138,10 @@ class Round:
         first = {peer: results[0] for peer, results in self.results.items()}
         faults = self.sorted_faults
         return RoundEnded(self.number, first, outcome, spent_ms, faults, dict(self.results), beats)
+
+    def with_faults(self, snapshot: Snapshot) -> Snapshot:
+        """Return a snapshot that shows the faults and unmet conditions of this round."""
+        return replace(snapshot, faults=self.sorted_faults, unmet=self.sorted_unmet)
 
     @property
     def sorted_faults(self) -> tuple[Reason, ...]:

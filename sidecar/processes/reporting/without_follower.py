@@ -41,7 +41,7 @@ async def send_reports(
     poll_ms: int,
 ) -> None:
     """Write a report to all peers in each poll interval, until cancelled."""
-    reporter = Reporter(identity, trust.domain, 0)
+    reporter = Reporter(identity, trust.domain, 0, len(peers))
     content = ReportContent(
         TrustRef(version=trust.version, sha256=trust.sha256), NO_HALTS, CLOSED, _NOT_STARTED,
         NOT_MEASURED, LocalStatus(),
@@ -54,8 +54,8 @@ async def send_reports(
             newest = max(beats, key=lambda beat: beat.body.issued_at).body
             content = replace(content, trust=newest.trust, known_epoch=newest.epoch)
         content = replace(content, status=_marked(local_status()))
-        writes = reporter.write_report(fresh_bytes(NONCE_BYTES), content, clock.now())
-        await write_to_peers(peers, writes, fresh_bytes)
+        reporter.make_report(fresh_bytes(NONCE_BYTES), content, clock.now())
+        await write_to_peers(peers, reporter.writer, fresh_bytes)
         await asyncio.sleep(poll_ms / 1000)
 
 

@@ -84,7 +84,7 @@ class Acknowledged(Reporter):
     """A reporter whose newest acknowledged report has a given age."""
 
     def __init__(self, age_ms: int | None) -> None:
-        super().__init__(WHO, "test", 250)
+        super().__init__(WHO, "test", 250, 3)
         self._age_ms = age_ms
 
     def unacked_ms(self, now: Now) -> int | None:

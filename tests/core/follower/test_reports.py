@@ -1,5 +1,6 @@
 """Reports, the settings that concern them, and the proofs that beats cover them."""
 
+import itertools
 from typing import Any
 
 import pytest
@@ -41,12 +42,14 @@ class ReporterWithAuthority:
     """A reporter, and an authority that covers given reports."""
 
     def __init__(self) -> None:
-        self.reporter = Reporter(WHO, "test", POLL_MS)
+        self.reporter = Reporter(WHO, "test", POLL_MS, 3)
+        self.peers = itertools.cycle("abc")
         self.seq = 0
 
     def write(self, ms: int, **changes: Any) -> report.Report:
         """Return the report written at a time, as an authority reads it."""
-        (line,) = self.reporter.write_report(bytes(32), make_content(**changes), now(ms))
+        self.reporter.make_report(bytes(32), make_content(**changes), now(ms))
+        (line,) = self.reporter.writer.commands("a")
         assert line[:3] == ("HSET", "eg:{test}:reports", WHO.instance)
         raw = line[3]
         assert isinstance(raw, bytes)
@@ -62,7 +65,8 @@ class ReporterWithAuthority:
         """Read a beat and its proof from the reply of a peer; return the fault."""
         key = redis_keys.proofs_key("test", beat.issuer)
         values = () if raw is None else (raw,)
-        return self.reporter.read_proof({redis_keys.field_name(key, WHO.instance): values}, beat)
+        reply = {redis_keys.field_name(key, WHO.instance): values}
+        return self.reporter.read_proof(next(self.peers), reply, beat)
 
     def cover(self, *reports: str, mine: str) -> Reason | None:
         """Read the next beat with the proof for one of its reports; return the fault."""
@@ -277,7 +281,7 @@ def test_the_number_of_remembered_reports_is_limited(desk: ReporterWithAuthority
 
 
 def test_there_is_a_proof_field_for_each_issuer(desk: ReporterWithAuthority) -> None:
-    assert desk.reporter.proof_fields(("a" * 64, "b" * 64)) == (
+    assert desk.reporter.proof_fields("a", ("a" * 64, "b" * 64)) == (
         ("eg:{test}:proof:" + "a" * 16, WHO.instance),
         ("eg:{test}:proof:" + "b" * 16, WHO.instance),
     )
@@ -286,7 +290,8 @@ def test_there_is_a_proof_field_for_each_issuer(desk: ReporterWithAuthority) -> 
 def test_the_clocks_of_a_report_are_from_when_it_was_made() -> None:
     desk = ReporterWithAuthority()
     odd = Now(now(5).boot, now(9999).wall)
-    (line,) = desk.reporter.write_report(bytes(32), make_content(), odd)
+    desk.reporter.make_report(bytes(32), make_content(), odd)
+    (line,) = desk.reporter.writer.commands("a")
     raw = line[3]
     assert isinstance(raw, bytes)
     mine = report.open_report(raw, "test").sha256

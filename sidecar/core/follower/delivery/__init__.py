@@ -1,0 +1,1 @@
+"""How reports reach the authority: the keys that a sidecar writes, and its leaves in beats."""
