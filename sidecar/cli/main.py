@@ -16,7 +16,7 @@ from pathlib import Path
 import click
 from click.shell_completion import CompletionItem
 
-from sidecar import __version__
+from sidecar import __version__, escape
 from sidecar.audit.format.log_folders import NoLogError
 from sidecar.cli.output import console
 from sidecar.config.problem import ConfigError
@@ -188,9 +188,10 @@ def _run_command(arguments: Sequence[str]) -> int:
         if isinstance(error, BrokenPipeError):
             return _silence_stdout()
         if os.environ.get("EPOCHGATE_TRACEBACK"):
-            console.print_document("".join(traceback.format_exception(error)), err=True)
+            trace = "".join(traceback.format_exception(error))
+            console.print_document(escape.without_passwords(trace), err=True)
         for line in _error_lines(error):
-            console.print_text(f"error: {line}", err=True)
+            console.print_text(f"error: {escape.without_passwords(line)}", err=True)
         return _exit_code(error)
     return status if isinstance(status, int) else console.OK
 
