@@ -4,6 +4,8 @@ Rules:
 
 * Leases depend on the clocks of the sidecars, so they decide if there are at least two. Otherwise
   the clocks of the peers count too. The clock is off if most of them differ by more than `skew`.
+* A pod can invent sidecars with any clock. So the clock is off only if most peers confirm that, or
+  if in most services not one sidecar agrees with it. Reports in the hash count as one service.
 * The first report of a sidecar does not count, because it may be left from a process that has
   ended. Each reading is the smallest difference that the time of its transport permits.
 * The result changes no date in a beat, because anybody can write reports. It is reported, and it
@@ -73,14 +75,16 @@ class ClockCheck:
             skew_ms: The largest permitted difference.
             now: Both clocks.
         """
-        by_sidecars = self._compare_reports(list(members), now)
-        offsets = by_sidecars if len(by_sidecars) > 1 else [*by_sidecars, *by_peers]
-        medians = (statistics.median_low, statistics.median_high)
-        ahead_ms = min((median(offsets) for median in medians), key=abs) if offsets else None
+        services = self._compare_reports(list(members), now)
+        by_sidecars = [ms for offsets in services for ms in offsets]
         limit_ms = max(skew_ms, TOLERANCE_MIN_MS)
+        ahead_ms = _median(by_sidecars if len(by_sidecars) > 1 else [*by_sidecars, *by_peers])
+        do_peers_differ = abs(_median(by_peers) or 0) > limit_ms
+        if len(by_sidecars) > 1 and abs(ahead_ms or 0) > limit_ms and not do_peers_differ:
+            ahead_ms = _median([min(offsets, key=abs) for offsets in services])
         self.ahead_ms = ahead_ms
-        self.is_right = ahead_ms is not None and abs(ahead_ms) <= limit_ms
-        if ahead_ms is None or self.is_right:
+        self.is_right = ahead_ms is not None and abs(ahead_ms) <= limit_ms and not do_peers_differ
+        if ahead_ms is None or abs(ahead_ms) <= limit_ms:
             self._off_count, self._stated_ms, self.problem = 0, 0, ""
             return
         self._off_count += 1
@@ -98,18 +102,22 @@ class ClockCheck:
                 f"{' and '.join(differing)} by more than the permitted {skew_ms} ms"
             )
 
-    def _compare_reports(self, members: Sequence[Member], now: Now) -> list[int]:
+    def _compare_reports(self, members: Sequence[Member], now: Now) -> list[list[int]]:
+        """Return how far the clock is ahead of each sidecar, in one list for each service."""
         self._first_reports = {
             member.key_id: self._first_reports.get(member.key_id, member.report.sha256)
             for member in members
         }
-        ages = (
-            now.wall - member.age_ms(now.boot) - member.report.body.sent_at
-            for member in members
-            if member.report.sha256 != self._first_reports[member.key_id]
-        )
-        # A report may have waited on the peers for one interval.
-        return [_nearest_to_zero(age_ms - self._interval_ms, age_ms) for age_ms in ages]
+        services: dict[str | None, list[int]] = {}
+        for member in members:
+            if member.report.sha256 != self._first_reports[member.key_id]:
+                body = member.report.body
+                age_ms = now.wall - member.age_ms(now.boot) - body.sent_at
+                # A report may have waited on the peers for one interval.
+                offset_ms = _nearest_to_zero(age_ms - self._interval_ms, age_ms)
+                service = body.service if member.has_account else None
+                services.setdefault(service, []).append(offset_ms)
+        return list(services.values())
 
 
 async def watch(
@@ -142,6 +150,12 @@ async def _compare_peer(peer: PeerClock, clock: Clock) -> int | None:
         time_ms = await peer.read_time_ms(fresh_bytes(8).hex().encode())
         return _nearest_to_zero(sent - time_ms, clock().wall - time_ms)
     return None
+
+
+def _median(offsets: Sequence[int]) -> int | None:
+    """Return the median, or the one nearer to zero if there are two."""
+    medians = (statistics.median_low, statistics.median_high)
+    return min((median(offsets) for median in medians), key=abs) if offsets else None
 
 
 def _nearest_to_zero(least: int, most: int) -> int:

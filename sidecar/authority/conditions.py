@@ -47,6 +47,17 @@ _ADVICE = {
     Condition.HALTED: "`epochgate halts` lists the halts, and `epochgate clear` ends one",
     Condition.TOO_FEW_PEERS: _PEERS,
     Condition.UNCOMMITTED: _PEERS,
+    Condition.REPORTS_UNREAD: _PEERS,
+    Condition.FLEET_FULL: "`fleet.left_out` in /v1/state names them. If you don't run so many pods "
+    "of that service, one of them invents instances: replace its pods and its password. Otherwise "
+    "split the fleet into several domains",
+    Condition.PEER_JUNK: "somebody with the password of a sidecar writes them; `CLIENT LIST` on "
+    "the peer shows who is connected. Give each service its own account with `epochgate peers "
+    "accounts`",
+    Condition.HEADS_LARGE: "checkpoints of pods that have gone stay there until the peer is full. "
+    "Give each service its own account with `epochgate peers accounts`; then checkpoints expire",
+    Condition.ACCOUNT_OLD: "new instances may be found late, and the peer can fill up. Write the "
+    "current users.acl with `epochgate peers accounts`, and load it on each peer",
     Condition.STANDBY: _SHARED,
     Condition.KEY_SHARED: _SHARED,
     Condition.STREAM_AHEAD: "nothing has to be done after a restore or a takeover; otherwise find "
@@ -71,7 +82,7 @@ _ADVICE = {
     "time are complete; check the free space and the permissions of spec.state.dir. Old files in "
     "its folder `instances` can be removed after `epochgate governance export`",
     Condition.INSTANCES_SURPLUS: "`epochgate governance instances` names them; look for pods that "
-    "restart with new keys, and change the password of the account `reader` if you know none",
+    "restart with new keys, and change the password of their account if you know none",
 }
 
 

@@ -2,7 +2,7 @@
 
 Rules:
 
-* Each peer has its own task and at most one outstanding command, so a slow peer delays no other.
+* Each connection has its own task (`peer_lanes.py`), so a slow peer delays no other.
 * Each command is answered by an event, even if it fails. Otherwise the issuer would wait without
   limit and sign no more beats.
 * The state is stored in a thread of its own, so a beat does not wait for other work in the threads
@@ -21,21 +21,25 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Protocol, assert_never
 
+from msgspec.structs import replace
+
 from sidecar import signer
+from sidecar.authority.peer_lanes import PeerCommand, PeerLanes
+from sidecar.authority.peer_lanes import PeerLike as PeerLike  # noqa: PLC0414
 from sidecar.authority.state_file import StateStore
 from sidecar.clock import Clock
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.follower import events
-from sidecar.core.follower.events import PeerFailed, ReadPeer, Store, WakeAfter
+from sidecar.core.follower.events import ReadPeer, Store, WakeAfter
 from sidecar.core.issuer import events as issuing
 from sidecar.core.issuer.beat_builder import IssuerConfig
 from sidecar.core.issuer.events import (
+    AskPeer,
     BeatEnded,
     Entry,
     Record,
     Sign,
     Tell,
-    WriteCommand,
     WritePeer,
 )
 from sidecar.core.issuer.fleet import Fleet
@@ -50,40 +54,6 @@ from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.peers.fault import PeerError
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
-
-
-class PeerLike(Protocol):
-    """The interface of a peer."""
-
-    @property
-    def id(self) -> str:
-        """Short name of the peer."""
-
-    async def read(
-        self, strings: tuple[str, ...], hashes: tuple[str, ...], max_bytes: int, tag: bytes
-    ) -> Mapping[str, tuple[bytes, ...]]:
-        """Read keys with a reply bound to `tag`.
-
-        Raises PeerError, and does not block beyond its timeout.
-        """
-
-    async def execute(
-        self, want: ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], bool]:
-        """Write, then read. The result of the read is valid even if the write was denied.
-
-        Returns:
-            The values, and whether the write succeeded.
-
-        Raises:
-            PeerError: the peer did not answer.
-        """
-
-    async def write(self, commands: Sequence[WriteCommand], tag: bytes) -> None:
-        """Run commands. Raises PeerError unless the peer acknowledged all of them."""
-
-    def close(self) -> None:
-        """Close the connection."""
 
 
 class RecordError(Exception):
@@ -119,7 +89,9 @@ class IssuerStatus:
         epoch_seq: Number of the epoch that the latest beat names.
         issued_at: Time of the latest beat, in milliseconds since 1970.
         acks: Number of peers that stored the latest beat.
-        fleet_summary: The fleet in the latest beat; None before the first beat.
+        fleet_summary: The fleet in the latest beat; None before the first beat. It counts diverged
+            instances even if the beat does not.
+        left_out: Service -> names of its instances that the full fleet leaves out.
         reports_verified: Number of reports verified since the start.
         trust_version: Version of the trust document in force.
         failures: (peer, kind) -> number of failed reads and writes.
@@ -136,6 +108,7 @@ class IssuerStatus:
     issued_at: int = 0
     acks: int = 0
     fleet_summary: Covered | None = None
+    left_out: Mapping[str, Sequence[str]] = field(default_factory=dict)
     reports_verified: int = 0
     trust_version: int = 0
     failures: dict[tuple[str, str], int] = field(default_factory=dict)
@@ -159,6 +132,7 @@ class IssuerDriver:
         peers: Peers to read and write. Their timeout is `config.beat.publish_ms`.
         clock: Both clocks.
         on_event: Called with each condition that begins or ends, and with the result of each beat.
+        spares: Further connections to the peers, for the reports (`peer_lanes.py`).
         governance_log: The governance log, or None if none is kept.
         on_peer_status: Called with a peer and its status (`IssuerStatus.peers`) when it changes.
 
@@ -176,10 +150,16 @@ class IssuerDriver:
         clock: Clock,
         on_event: Callable[[Tell | BeatEnded], None],
         *,
+        spares: Sequence[PeerLike] = (),
         governance_log: GovernanceLogLike | None = None,
         on_peer_status: Callable[[str, Mapping[str, object]], None] = lambda _peer, _known: None,
     ) -> None:
-        self._peers = {PeerId(peer.id): peer for peer in peers}
+        self._peers = {
+            PeerId(peer.id): PeerLanes(
+                peer, [s for s in spares if s.id == peer.id], self._on_result
+            )
+            for peer in peers
+        }
         self._keys = {key.key_id: key}
         self._conditions = issuing.ConditionTracker()
         self._clock = clock
@@ -207,12 +187,8 @@ class IssuerDriver:
             self._store.close()
             raise
         self._disk = ThreadPoolExecutor(1, "state")
-        self._tag = 0
         self._wake: asyncio.TimerHandle | None = None
         self._events: asyncio.Queue[issuing.Event] = asyncio.Queue()
-        self._work: dict[PeerId, asyncio.Queue[ReadPeer | WritePeer]] = {
-            peer: asyncio.Queue() for peer in self._peers
-        }
         self._saves: asyncio.Queue[Store] = asyncio.Queue()
         self._records: asyncio.Queue[Record] = asyncio.Queue()
         self.status = IssuerStatus(trust_version=self._issuer.trust.version)
@@ -272,8 +248,8 @@ class IssuerDriver:
         """Sign and publish beats until cancelled."""
         try:
             async with asyncio.TaskGroup() as tasks:
-                for peer in self._peers:
-                    tasks.create_task(self._peer_loop(peer))
+                for lanes in self._peers.values():
+                    lanes.start(tasks)
                 tasks.create_task(self._save_loop())
                 if self._governance_log is not None:
                     tasks.create_task(self._record_loop(self._governance_log))
@@ -285,15 +261,15 @@ class IssuerDriver:
         finally:
             if self._wake is not None:
                 self._wake.cancel()
-            for connection in self._peers.values():
-                connection.close()
+            for lanes in self._peers.values():
+                lanes.close()
             self._disk.shutdown(wait=False)
             self._store.close()
 
     def _execute(self, command: issuing.Command) -> None:
         match command:
-            case ReadPeer() | WritePeer():
-                self._work[command.peer].put_nowait(command)
+            case ReadPeer() | AskPeer() | WritePeer():
+                self._peers[command.peer].put(command)
             case Store():
                 self._saves.put_nowait(command)
             case Record():
@@ -319,20 +295,15 @@ class IssuerDriver:
             return issuing.SignFailed(f"{type(error).__name__}: {error}")
         return issuing.Signed(sealed)
 
-    async def _peer_loop(self, peer: PeerId) -> None:
-        while True:
-            command = await self._work[peer].get()
-            self._tag += 1
-            try:
-                event = await self._send(command, b"%d" % self._tag)
-            except PeerError as error:
-                key = (str(peer), error.kind)
-                self.status.failures[key] = self.status.failures.get(key, 0) + 1
-                self._update_peer_status(command, error)
-                event = PeerFailed(peer, command.round, error.kind)
-            else:
-                self._update_peer_status(command, None)
-            self._events.put_nowait(event)
+    def _on_result(
+        self, command: PeerCommand, event: issuing.Event, error: PeerError | None
+    ) -> None:
+        if error is not None:
+            key = (str(command.peer), error.kind)
+            self.status.failures[key] = self.status.failures.get(key, 0) + 1
+        if not isinstance(command, AskPeer):  # a pod can make those fail on a healthy peer
+            self._update_peer_status(command, error)
+        self._events.put_nowait(event)
 
     def _update_peer_status(self, command: ReadPeer | WritePeer, error: PeerError | None) -> None:
         """Update the status of a peer after a command.
@@ -352,14 +323,6 @@ class IssuerDriver:
             status |= {"result": "ok", "last_success": self._clock().wall}
         if before != (status["result"], status.get("problem")):
             self._on_peer_status(peer, status)
-
-    async def _send(self, command: ReadPeer | WritePeer, tag: bytes) -> issuing.Event:
-        peer = self._peers[command.peer]
-        if isinstance(command, WritePeer):
-            await peer.write(command.commands, tag)
-            return issuing.PeerWrote(command.peer, command.round)
-        values, wrote = await peer.execute(command, tag)
-        return events.PeerReplied(command.peer, command.round, values, wrote)
 
     async def _save_loop(self) -> None:
         loop = asyncio.get_running_loop()
@@ -390,7 +353,9 @@ class IssuerDriver:
             if not event.over:
                 counts.conditions[event.condition.value] = event.detail
             return
-        counts.fleet_summary, counts.reports_verified = event.fleet, self.fleet.verified
+        assert self._issuer.tree is not None, "built with the beat"
+        counts.fleet_summary = replace(event.fleet, diverged=self._issuer.tree.diverged)
+        counts.reports_verified, counts.left_out = self.fleet.verified, self.fleet.surplus
         counts.beats += 1
         counts.committed += event.committed
         counts.seq, counts.epoch_seq = event.seq, event.epoch_seq

@@ -25,6 +25,7 @@ from sidecar.authority.evidence import download
 from sidecar.authority.instances.keeper import PEER_TIMEOUT_MS
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
+from sidecar.authority.peer_lanes import SPARE_LANES
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
@@ -75,9 +76,14 @@ async def run_authority(path: Path) -> None:
             config.state_dir, keys[Role.LOG], trust.domain, copies, log
         )
     peers = tuple(open_peers(config.peers, config.beat.publish_ms).values())
+    spares = [
+        peer
+        for _ in SPARE_LANES
+        for peer in open_peers(config.peers, config.beat.publish_ms).values()
+    ]
     condition_log = conditions.ConditionLog(partial(_log_condition, log), clock.now)
     driver = IssuerDriver(
-        config, trust, keys[Role.BEAT], peers, clock.now, condition_log.on_event,
+        config, trust, keys[Role.BEAT], peers, clock.now, condition_log.on_event, spares=spares,
         governance_log=governance_log, on_peer_status=authority_metrics.peer_lines(log),
     )  # fmt: skip
     if driver.trust.version > trust.version:

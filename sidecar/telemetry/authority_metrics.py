@@ -38,6 +38,7 @@ class Figures(Protocol):
     def fleet_summary(self) -> Covered | None:
         """The fleet in the latest beat, or None before the first beat."""
 
+    left_out: Mapping[str, Sequence[str]]
     reports_verified: int
     trust_version: int
     beats: int
@@ -126,6 +127,11 @@ class AuthorityMetrics(process_metrics.ProcessMetrics):
             "the latest beat.",
             diverged,
         )
+        yield _gauge(
+            "epochgate_authority_fleet_left_out",
+            "Number of sidecars that beats leave out because the limit of instances is reached.",
+            sum(map(len, now.left_out.values())),
+        )
         yield _counter(
             "epochgate_authority_reports_verified_total",
             "Reports of sidecars that the authority has verified.",
@@ -184,6 +190,7 @@ def state(figures: Figures, instances: Sequence[Mapping[str, object]]) -> Mappin
             "size": covered.size if covered else 0,
             "expected": covered.expected if covered else 0,
             "diverged": covered.diverged if covered else 0,
+            "left_out": {service: list(names) for service, names in figures.left_out.items()},
             "instances": list(instances),
         },
     }

@@ -30,6 +30,8 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import LogHead, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.core.peers.fault import PeerFault
+from sidecar.core.peers.replies import BatchReply, Refusal, TooLong
 from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.builders import NOW
@@ -61,6 +63,8 @@ class Memory:
     def __init__(self) -> None:
         self.strings: dict[str, bytes] = {}
         self.hashes: dict[str, dict[str, bytes]] = {}
+        self.denied: set[str] = set()  # commands that the account may not use
+        self.asked: list[WriteCommand] = []
 
     def read(self, command: ReadPeer) -> dict[str, tuple[bytes, ...]]:
         self.run(command.writes)
@@ -69,6 +73,35 @@ class Memory:
         }
         found |= {key: tuple(self.hashes.get(key, {}).values()) for key in command.hashes}
         return found
+
+    def ask(self, command: events.AskPeer) -> list[BatchReply]:
+        self.asked += command.commands
+        return [_cut(self._reply(*line), command.value_max_bytes) for line in command.commands]
+
+    def _reply(self, name: Any, key: Any, *rest: Any) -> BatchReply:
+        if name in self.denied:
+            return Refusal(PeerFault.DENIED)
+        fields = self.hashes.get(key, {})
+        field = "".join(map(_text, rest[:1]))
+        replies: dict[str, Callable[[], BatchReply]] = {
+            "HVALS": lambda: list(fields.values()),
+            "HLEN": lambda: len(fields),
+            "HGET": lambda: fields.get(field),
+            "HSTRLEN": lambda: len(fields.get(field, b"")),
+            "HRANDFIELD": lambda: [one.encode() for one in fields][: int(field)],
+            "GETRANGE": lambda: self.strings.get(key, b"")[: int(rest[1]) + 1],
+            "SCAN": lambda: self._scan(int(key), rest[1].removesuffix("*"), int(rest[3])),
+            "UNLINK": lambda: len([self.strings.pop(_text(one), None) for one in (key, *rest)]),
+        }
+        if name in replies:
+            return replies[name]()
+        self.run([(name, key, *rest)])
+        return 0
+
+    def _scan(self, cursor: int, prefix: str, count: int) -> BatchReply:
+        keys = list(self.strings)[cursor : cursor + count]
+        following = cursor + count if cursor + count < len(self.strings) else 0
+        return [b"%d" % following, [key.encode() for key in keys if key.startswith(prefix)]]
 
     def write(self, command: WritePeer) -> None:
         self.run(command.commands)
@@ -87,6 +120,16 @@ class Memory:
                     fields.pop(field.decode(), None)
             elif name == "DEL":
                 fields.clear()
+
+
+def _text(word: str | bytes) -> str:
+    return word if isinstance(word, str) else word.decode()
+
+
+def _cut(reply: BatchReply, max_bytes: int) -> BatchReply:
+    if isinstance(reply, list):
+        return [_cut(item, max_bytes) for item in reply]
+    return TooLong(len(reply)) if isinstance(reply, bytes) and len(reply) > max_bytes else reply
 
 
 class Book:
@@ -226,8 +269,11 @@ class World:
 
     def answer(self, command: events.Command) -> events.Event | None:
         match command:
-            case ReadPeer() if command.peer in self.down:
+            case ReadPeer() | events.AskPeer() if command.peer in self.down:
                 return PeerFailed(command.peer, command.round, "timeout")
+            case events.AskPeer():
+                replies = self.peers[command.peer].ask(command)
+                return events.PeerAnswered(command.peer, command.round, replies)
             case ReadPeer():
                 found = self.peers[command.peer].read(command)
                 return PeerReplied(command.peer, command.round, found)

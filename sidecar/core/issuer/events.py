@@ -3,6 +3,7 @@
 Some commands are answered by an event:
 
     ReadPeer  -> PeerReplied | PeerFailed
+    AskPeer   -> PeerAnswered | PeerFailed
     WritePeer -> PeerWrote | PeerFailed
     Sign      -> Signed | SignFailed
     Record    -> Recorded | RecordFailed
@@ -11,7 +12,7 @@ Some commands are answered by an event:
     Tell, BeatEnded -> nothing
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from typing import Literal
@@ -30,6 +31,7 @@ from sidecar.core.follower.events import (
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import FleetSummary
 from sidecar.core.objects.trust import LogHead
+from sidecar.core.peers.replies import BatchReply
 
 __all__ = ["WriteCommand"]
 
@@ -67,6 +69,10 @@ class Condition(Enum):
     KEY_EXPIRED = "key-expired"  # the key has expired, or will within a few beats
     KEY_EXPIRING = "key-expiring"  # the key expires soon
     REPORTS_UNREAD = "reports-unread"  # the reports of the fleet could not be read from a peer
+    FLEET_FULL = "fleet-full"  # more instances report than beats can cover
+    PEER_JUNK = "peer-junk"  # a peer holds reports or checkpoints that no sidecar has written
+    HEADS_LARGE = "heads-large"  # a peer holds very many checkpoints
+    ACCOUNT_OLD = "account-old"  # the account of the authority may not remove junk from a peer
     LOG_SHRUNK = "log-shrunk"  # a sidecar reports a shorter audit log than before
     GOVERNANCE_UNWRITTEN = "governance-unwritten"  # the governance log can't be written; no beat
     GOVERNANCE_LOST = "governance-lost"  # the governance log lost records; no beat
@@ -115,6 +121,21 @@ class PeerWrote:
 
 
 @dataclass(frozen=True, slots=True)
+class PeerAnswered:
+    """A peer replied to an `AskPeer`.
+
+    Attributes:
+        peer: The peer.
+        round: Number of the batch.
+        replies: One untrusted reply for each command.
+    """
+
+    peer: PeerId
+    round: int
+    replies: Sequence[BatchReply]
+
+
+@dataclass(frozen=True, slots=True)
 class Signed:
     """The signed envelope."""
 
@@ -142,18 +163,38 @@ class RecordFailed:
     detail: str
 
 
-Event = (
-    BeatDue
-    | PeerReplied
-    | PeerFailed
-    | PeerWrote
-    | Signed
-    | SignFailed
-    | Stored
-    | StoreFailed
-    | Recorded
-    | RecordFailed
-)
+Reply = PeerReplied | PeerAnswered | PeerWrote | PeerFailed
+Event = BeatDue | Reply | Signed | SignFailed | Stored | StoreFailed | Recorded | RecordFailed
+
+
+class Lane(Enum):
+    """What a batch reads. Only the replies for known pods have a size that no pod can raise."""
+
+    KNOWN_PODS = "known-pods"
+    POD_SEARCH = "pod-search"
+    HASH = "hash"
+    HASH_SEARCH = "hash-search"
+
+
+@dataclass(frozen=True, slots=True)
+class AskPeer:
+    """Run commands on a peer, and return each reply, also if it is an error or too long.
+
+    Attributes:
+        peer: The peer.
+        round: Number to repeat in the reply.
+        lane: Batches of different lanes can run at the same time, on connections of their own.
+        commands: Redis commands with their arguments.
+        max_bytes: Limit of all replies together.
+        value_max_bytes: Limit of one value.
+    """
+
+    peer: PeerId
+    round: int
+    lane: Lane
+    commands: tuple[WriteCommand, ...]
+    max_bytes: int
+    value_max_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -239,7 +280,7 @@ class BeatEnded:
     fleet: FleetSummary
 
 
-Command = ReadPeer | WritePeer | Sign | Store | Record | WakeAfter | Tell | BeatEnded
+Command = ReadPeer | AskPeer | WritePeer | Sign | Store | Record | WakeAfter | Tell | BeatEnded
 
 
 class ConditionTracker:

@@ -1,9 +1,9 @@
-"""Keep the newest report of each sidecar, and build the Merkle tree over them for a beat.
+"""Keep the newest report of each sidecar, and the nonce for its leaf in the next beat.
 
 Rules:
 
 * A report is verified with the key that it contains, identical bytes only once. For each peer, only
-  a limited number of invalid and of new reports is verified for one beat, so that no peer can delay
+  a limited number of new reports is verified for one beat, valid or not, so that no peer can delay
   it. The next beats continue with the others.
 * The newest report of each key counts. Reports of one process are ordered by their numbers, those
   of different processes by their dates. A later process with an earlier date counts once the
@@ -12,95 +12,57 @@ Rules:
   report. The date in the report is not used for that, because the sidecar's clock may be wrong.
 * Dropped reports are remembered for some time, so that an old copy on a peer does not return them.
 * A shorter audit log, or another one of the same length, is reported as a condition: see
-  `_compare_logs`.
-* If the epoch lists its instances, only their keys count. An instance that a halt names is left out
-  of the tree, so no beat proves freshness to it. So is an instance without a follower, which
-  reports only to be seen by operators.
+  `compare_logs`.
+* An instance that brings new reports through the hash of any peer keeps the leaf of its report,
+  which every sidecar can check. Otherwise a peer could copy the report of an old sidecar to the key
+  of a pod, and the sidecar would get no proof.
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from sidecar.core import canonical
-from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
-from sidecar.core.log import merkle
-from sidecar.core.objects import beat, report
+from sidecar.core.issuer.instances.fleet_tree import FleetTree, TreeBuilder
+from sidecar.core.issuer.instances.member import Member, compare_logs, is_newer
+from sidecar.core.issuer.instances.places import Places
+from sidecar.core.issuer.reading.batches import rotated
+from sidecar.core.objects import report
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import OrderSet
-from sidecar.core.objects.report import AuditHead, Report
-from sidecar.core.objects.trust import Mark, TrustRef
-from sidecar.core.reason import ProtocolError
+from sidecar.core.objects.report import Report
+from sidecar.core.objects.trust import TrustRef
+from sidecar.core.reason import ProtocolError, Reason
 
-INSTANCES_MAX = 4096  # sidecars of one domain: as many as one reply of a peer may hold
-FORGERIES_MAX = 16  # invalid reports checked for each peer and beat
+__all__ = ["FleetTree", "Member", "is_newer"]
+
+INSTANCES_MAX = 4096  # sidecars of one domain; more need a larger `NEW_MAX` or fewer reports
 NEW_MAX = 1536  # new reports verified for each beat, shared equally by the peers: 0.3 s of work
-KEEP_TTLS = 5  # a sidecar is dropped after this many lifetimes of a beat without a new report
+JUNK_BYTES = 4096  # junk that is refused before its signature counts as one report per this size
+KEEP_TTLS = 5  # a sidecar is dropped after this many lifetimes of a beat without anything new
 KEEP_MIN_MS = 10_000  # but not before this time
-GONE_KEEPS = 6  # and remembered for this many times as long
+GONE_KEEPS = 10  # and remembered for this many times as long, which outlasts its report on a peer
+REPORT_AGE_MAX_MS = 60_000  # nonce entries are not signed, so they keep a sidecar only this long
+NAMES_TOLD = 8  # in the text of a condition
 
 
-@dataclass(frozen=True, slots=True)
-class Member:
-    """The newest report of one instance.
-
-    Attributes:
-        report: The verified report.
-        key_id: ID of the key of the instance.
-        seen_at: Boot time at which this authority first saw the report.
-        log: Checkpoint of the longest audit log that the instance has reported, or None.
-        shrunk: How its audit log became shorter or was replaced; empty if it did not.
-    """
-
-    report: Report
-    key_id: KeyId
-    seen_at: BootNs
-    log: AuditHead | None = None
-    shrunk: str = ""
-
-    @property
-    def name(self) -> str:
-        """Name of the instance."""
-        return self.report.body.instance
-
-    def age_ms(self, now: BootNs) -> int:
-        """Return the milliseconds since this report was first seen."""
-        return (now - self.seen_at) // NS_PER_MS
-
-
-@dataclass(frozen=True, slots=True)
-class FleetTree:
-    """The Merkle tree over the reports that one beat covers.
+@dataclass(slots=True)
+class Offer:
+    """An unverified report from a peer, and what the fleet has found.
 
     Attributes:
-        members: The covered instances, sorted by name, in the order of the leaves.
-        tree: All hashes, level by level, leaves first.
-        summary: Summary of the fleet for the beat.
+        raw: Untrusted bytes.
+        service: The service of its key; None if it was in the hash.
+        is_checked: Whether it was looked at. The budget may have ended before.
+        report: The report, if it is valid and says that service, also in its name.
     """
 
-    members: tuple[Member, ...]
-    tree: Sequence[Sequence[bytes]]
-    summary: beat.FleetSummary
-
-    def proofs(self, beat_sha256: str) -> list[tuple[str, bytes]]:
-        """Return the name of each instance with the proof that the beat covers its report.
-
-        Args:
-            beat_sha256: Digest of the beat that contains `summary`, in hex.
-        """
-        # Formatted here for speed, because a beat may need a thousand proofs. A test checks that
-        # `canonical.dump(report.Proof(...))` returns the same bytes.
-        words = [[f'"{item.hex()}"' for item in level] for level in self.tree]
-        return [
-            (
-                member.name,
-                f'{{"beat":"{beat_sha256}","index":{index},"path":[{_path(words, index)}],'
-                f'"report":"{member.report.sha256}"}}'.encode(),
-            )
-            for index, member in enumerate(self.members)
-        ]
+    raw: bytes
+    service: str | None = None
+    is_checked: bool = False
+    report: Report | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,21 +80,34 @@ class Fleet:
         domain: Domain of the fleet.
         keep_ms: Milliseconds without a new report after which an instance is dropped.
         new_max: Number of new reports that one update verifies, if not `NEW_MAX`.
+        instances_max: Number of instances that it holds, if not `INSTANCES_MAX`.
 
     Attributes:
         verified: Number of reports verified since the start.
+        silent_ns: Time without anything new after which a sidecar counts as silent.
         delay_ms: How long a new report can be on the peers before an update adds it.
         last_read: The latest update, or None.
     """
 
-    def __init__(self, domain: str, keep_ms: int, new_max: int | None = None) -> None:
+    def __init__(
+        self,
+        domain: str,
+        keep_ms: int,
+        new_max: int | None = None,
+        instances_max: int | None = None,
+    ) -> None:
         self._domain = domain
         self.keep_ms = keep_ms
         self._keep_ns = keep_ms * NS_PER_MS
-        self._silent_ns = self._keep_ns // KEEP_TTLS
+        self.silent_ns = self._keep_ns // KEEP_TTLS
         self._members: dict[KeyId, Member] = {}
         self._gone: dict[KeyId, Member] = {}
-        self._seen: dict[str, None] = {}  # digests of the reports read last time
+        self._seen: dict[str, Report | None] = {}  # what was read last time, by its digest
+        self._instances_max = instances_max
+        self._places, self._trees = Places(), TreeBuilder()
+        self._hashed: dict[KeyId, tuple[Report, BootNs]] = {}  # the newest report in any hash
+        self._nonces: Mapping[KeyId, tuple[bytes, BootNs]] = {}
+        self._with_nonce_leaf: dict[KeyId, bytes] = {}
         self._unlisted: dict[str, None] = {}  # names whose reports can be removed from the peers
         self._turn = 0
         self._new_max = new_max
@@ -141,26 +116,84 @@ class Fleet:
         self.verified = self.delay_ms = 0
         self.last_read: FleetRead | None = None
 
+    def __contains__(self, key_id: KeyId) -> bool:
+        return key_id in self._members
+
+    def __getitem__(self, key_id: KeyId) -> Member:
+        return self._members[key_id]
+
+    @property
+    def instances_max(self) -> int:
+        """The number of instances that the fleet can hold."""
+        return self._instances_max or INSTANCES_MAX
+
+    @property
+    def names_in_hash(self) -> list[str]:
+        """The names of the instances that have reported through the hash."""
+        return [self._members[key_id].name for key_id in self._hashed]
+
+    @property
+    def surplus(self) -> Mapping[str, list[str]]:
+        """Service -> names of its instances that the full fleet leaves out."""
+        return self._places.surplus
+
+    @property
+    def surplus_text(self) -> str:
+        """The services with instances that are left out, or an empty string."""
+        services = _first_of(list(self.surplus))
+        limit = f"the limit of {self.instances_max} instances is reached"
+        return f"{limit}; the newest instances of {services} are left out" if services else ""
+
     @property
     def members(self) -> list[Member]:
         """All instances that reported lately, sorted by name, even if beats don't cover them."""
         return sorted(self._members.values(), key=lambda member: member.name)
 
+    def share(self, peers: int) -> int:
+        """Return the number of new reports that one update verifies for each of so many peers."""
+        return (self._new_max or NEW_MAX) // max(1, peers)
+
     def update(self, answers: Iterable[Sequence[bytes]], now: Now) -> None:
-        """Add the reports of all peers, one reply for each, and drop silent instances."""
-        replies = list(answers)
-        share = (self._new_max or NEW_MAX) // max(1, len(replies))
-        seen: dict[str, None] = {}
-        for raws in replies:
-            self._merge(raws, share, seen, now)
+        """Add the reports in the hashes of all peers, one reply for each."""
+        # Each call starts at another place. Otherwise the end of a long reply would never be read.
+        offers = [list(map(Offer, rotated(raws, self._turn))) for raws in answers]
+        self._turn += self.share(len(offers))
+        self.take(offers, now, len(offers))
+
+    def take(
+        self, offers: Sequence[Sequence[Offer]], now: Now, replies: int, behind_ms: int = 0
+    ) -> None:
+        """Judge the offers of each peer in their order, and drop silent instances.
+
+        Args:
+            offers: The reports of each peer.
+            now: Both clocks.
+            replies: Number of peers that were read without a failure.
+            behind_ms: How long ago the last complete search for new instances began.
+        """
+        share = self.share(len(offers))
+        seen: dict[str, Report | None] = {}
+        for peer, of_peer in enumerate(offers):
+            self._merge(of_peer, peer if len(offers) > 1 else None, share, seen, now.boot)
         self._seen = seen
-        self._turn += share
         self._drop(now.boot)
-        updates = max(1, math.ceil(max(map(len, replies), default=0) / max(1, share)))
+        longest = max(len(self._members), *map(len, offers)) if offers else 0
+        updates = max(1, math.ceil(min(longest, 2 * self.instances_max) / max(1, share)))
         if self._updated_at is not None:
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
         self._updated_at = now.boot
-        self.last_read = FleetRead(len(replies), now.wall - (self.delay_ms if updates > 1 else 0))
+        self.last_read = FleetRead(
+            replies, now.wall - max(behind_ms, self.delay_ms * (updates > 1))
+        )
+
+    def set_nonces(self, nonces: Mapping[KeyId, tuple[bytes, BootNs]], now: Now) -> None:
+        """Take the nonce of each instance that writes entries, and when it last wrote a new one."""
+        self._nonces = nonces
+        self._with_nonce_leaf = {
+            key_id: nonce
+            for key_id, (nonce, _) in nonces.items()
+            if key_id not in self._hashed or now.boot - self._hashed[key_id][1] > self.silent_ns
+        }
 
     def take_refused(self) -> tuple[str, ...]:
         """Return the names of new instances that the full fleet has refused since the last call."""
@@ -176,7 +209,7 @@ class Fleet:
     def shrunk_logs(self) -> str:
         """The instances whose audit log became shorter or was replaced, or an empty string."""
         shrunk = [member for member in self.members if member.shrunk]
-        return ", ".join(f"{member.name}: {member.shrunk}" for member in shrunk)
+        return _first_of([f"{member.name}: {member.shrunk}" for member in shrunk])
 
     def build_tree(self, current: Epoch, under: TrustRef, orders: OrderSet) -> FleetTree:
         """Return the tree of reports for the next beat.
@@ -186,113 +219,114 @@ class Fleet:
             under: The trust document that the beat names.
             orders: All known orders.
         """
-        roster = frozenset(current.predicate.scope.instances)
-        halted = {
-            order.body.scope.value for order in orders.active if order.body.scope.kind == "instance"
-        }
-        members = tuple(
-            member
-            for member in self.members
-            if member.name not in halted
-            and (not roster or member.key_id in roster)
-            and report_counters.has_follower(member.report.body.counters)
-        )
-        tree = merkle.levels([report.leaf_hash(member.report.sha256) for member in members])
-        epoch = Mark(seq=current.seq, sha256=current.sha256)
-        summary = beat.FleetSummary(
-            root=(tree[-1][0] if members else merkle.EMPTY_ROOT).hex(),
-            size=len(members),
-            expected=len(roster) or len(members),
-            diverged=sum(_diverged(member.report.body, epoch, under) for member in members),
-        )
-        return FleetTree(members, tree, summary)
+        self._places.roster = frozenset(current.predicate.scope.instances)
+        return self._trees.build(self.members, self._with_nonce_leaf, current, under, orders)
 
-    def _merge(self, raws: Sequence[bytes], share: int, seen: dict[str, None], now: Now) -> None:
-        # Each call starts at another place. Otherwise the end of a long reply would never be read.
-        start = self._turn % len(raws) if raws else 0
-        forgeries = 0
-        for raw in (*raws[start:], *raws[:start]):
-            key = canonical.digest(raw)
-            if key in seen:
+    def _merge(
+        self,
+        offers: Sequence[Offer],
+        peer: int | None,
+        budget: float,
+        seen: dict[str, Report | None],
+        now: BootNs,
+    ) -> None:
+        for offer in offers:
+            key = canonical.digest(offer.raw)
+            is_new = key not in seen and key not in self._seen
+            if not is_new:
+                opened = seen[key] if key in seen else self._seen[key]
+            elif budget > 0:
+                opened, cost = self._open(offer.raw)
+                budget -= cost
+            else:
                 continue
-            if key not in self._seen:
-                if share == 0 or forgeries == FORGERIES_MAX:
-                    continue
-                share -= 1
-                forgeries += not self._add_report(raw, now.boot)
-            seen[key] = None
+            offer.is_checked = True
+            if opened is not None and offer.service and not _is_of(opened, offer.service):
+                continue  # not remembered, because the same bytes count under their own service
+            seen[key] = offer.report = opened
+            if opened is None:
+                continue
+            in_hash, key_id = offer.service is None, opened.key_id
+            if is_new or self._places.is_left_out(key_id):
+                self._add(opened, peer, now, in_hash=in_hash)
+            if in_hash and key_id in self._members:
+                before = self._hashed.get(key_id)
+                is_current = opened.sha256 == self._members[key_id].report.sha256
+                if before is None or (
+                    before[0].sha256 != opened.sha256
+                    and (is_current or is_newer(opened.body, before[0].body))
+                ):
+                    self._hashed[key_id] = opened, now
 
-    def _add_report(self, raw: bytes, now: BootNs) -> bool:
+    def _open(self, raw: bytes) -> tuple[Report | None, float]:
+        """Return the verified report or None, and the part of the budget that it took."""
         try:
             opened = report.open_report(raw, self._domain)
-        except ProtocolError:
-            return False
+        except ProtocolError as error:
+            size = min(len(raw), report.MAX_BYTES) + JUNK_BYTES // 16
+            return None, max(error.reason is Reason.SIG_INVALID, size / JUNK_BYTES)
         self.verified += 1
+        return opened, 1
+
+    def _add(self, opened: Report, peer: int | None, now: BootNs, *, in_hash: bool) -> None:
         previous = self._members.get(opened.key_id) or self._gone.get(opened.key_id)
-        new = Member(opened, opened.key_id, now, *_compare_logs(previous, opened.body))
-        if previous is not None and not _newer(opened.body, previous.report.body):
+        logs = compare_logs(previous, opened.body)
+        new = Member(opened, opened.key_id, now, *logs, has_account=not in_hash)
+        if previous is not None and not is_newer(opened.body, previous.report.body):
             # A new process whose clock was set back counts once the previous one is silent.
             is_same_process = opened.body.boot_id == previous.report.body.boot_id
             if (
                 is_same_process
                 or new.key_id in self._gone
-                or now - previous.seen_at <= self._silent_ns
+                or now - previous.seen_at <= self.silent_ns
             ):
-                return True
-        if new.key_id not in self._members and len(self._members) >= INSTANCES_MAX:
-            if len(self._refused) < INSTANCES_MAX:
-                self._refused[new.name] = None
-            return True
+                return
+        if new.key_id not in self._members:
+            if len(self._members) >= self.instances_max:
+                displaced = self._places.find_displaced(opened, peer, in_hash=in_hash)
+                if displaced is None:
+                    self._leave_out(opened, peer, now)
+                    return
+                self._leave_out(self._remove(displaced).report, None, now)
+            self._places.add(opened, in_hash=in_hash)
         if previous is not None and previous.name != new.name:
             self._unlisted[previous.name] = None
         self._gone.pop(new.key_id, None)
         self._unlisted.pop(new.name, None)
         self._members[new.key_id] = new
-        return True
+
+    def _leave_out(self, opened: Report, peer: int | None, now: BootNs) -> None:
+        self._places.leave_out(opened, peer, now)
+        if len(self._refused) < self.instances_max:
+            self._refused[opened.body.instance] = None
+
+    def _remove(self, key_id: KeyId) -> Member:
+        self._places.remove(key_id)
+        self._hashed.pop(key_id, None)
+        return self._members.pop(key_id)
 
     def _drop(self, now: BootNs) -> None:
         for key_id, member in tuple(self._members.items()):
-            if now - member.seen_at > self._keep_ns:
-                self._gone[key_id] = self._members.pop(key_id)
+            _, nonce_at = self._nonces.get(key_id, (b"", member.seen_at))
+            has_nonces = now - nonce_at <= self._keep_ns and member.age_ms(now) <= REPORT_AGE_MAX_MS
+            if now - member.seen_at > self._keep_ns and not has_nonces:
+                self._gone[key_id] = self._remove(key_id)
                 self._unlisted[member.name] = None
+        self._unlisted |= dict.fromkeys(self._places.forget_silent(now - self._keep_ns))
         for key_id, member in tuple(self._gone.items()):
             if now - member.seen_at > GONE_KEEPS * self._keep_ns:
                 del self._gone[key_id]
-        while len(self._gone) > INSTANCES_MAX:
+        for name in list(self._unlisted)[: -2 * self.instances_max]:  # if nobody takes them
+            del self._unlisted[name]
+        while len(self._gone) > self.instances_max:
             del self._gone[next(iter(self._gone))]
 
 
-def _compare_logs(member: Member | None, body: report.ReportBody) -> tuple[AuditHead | None, str]:
-    """Return the longest audit log of an instance, and how its current one differs from it.
-
-    A log only grows. If the folder of a log was emptied or restored, the sidecar doesn't know what
-    is missing, so the authority remembers it. New records don't end the condition.
-    """
-    longest, shrunk = (None, "") if member is None else (member.log, member.shrunk)
-    current = body.audit
-    if current is None or longest is None or current.origin != longest.origin:
-        return current or longest, shrunk
-    if current.size < longest.size:
-        return longest, f"{current.size} records after {longest.size}"
-    if current.size == longest.size and current.root != longest.root:
-        return longest, f"different records up to number {longest.size}"
-    return current, shrunk
+def _is_of(opened: Report, service: str) -> bool:
+    name = report.instance_name(service, opened.key_id)
+    return (opened.body.service, opened.body.instance) == (service, name)
 
 
-def _newer(one: report.ReportBody, other: report.ReportBody) -> bool:
-    if one.boot_id == other.boot_id:
-        return one.seq > other.seq
-    return (one.sent_at, one.seq) > (other.sent_at, other.seq)
-
-
-def _diverged(body: report.ReportBody, epoch: Mark, under: TrustRef) -> bool:
-    return body.epoch != epoch or body.trust != under
-
-
-def _path(words: Sequence[Sequence[str]], index: int) -> str:
-    siblings = []
-    for level in words[:-1]:
-        if (sibling := index ^ 1) < len(level):
-            siblings.append(level[sibling])
-        index >>= 1
-    return ",".join(siblings)
+def _first_of(texts: Sequence[str]) -> str:
+    more = len(texts) - NAMES_TOLD
+    return ", ".join(texts[:NAMES_TOLD]) + (" and others" if more > 0 else "")

@@ -46,6 +46,8 @@ from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.next_key import KeyChange
 from sidecar.core.issuer.next_trust import TrustSearch
 from sidecar.core.issuer.peer_view import PeerView, PeerViewReader, repair_commands
+from sidecar.core.issuer.reading.batches import REPORTS_MAX_BYTES as REPORTS_MAX_BYTES  # noqa: PLC0414
+from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.issuer.report_proofs import ReportProofs
 from sidecar.core.issuer.standby.claim_exchange import Process
 from sidecar.core.issuer.standby.election import Election
@@ -53,10 +55,7 @@ from sidecar.core.issuer.state import IssuerState, State
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Trust, TrustRef
-from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
-
-REPORTS_MAX_BYTES = 32 * 1024 * 1024  # of the reply of one peer; a report has up to 8 KiB
 
 
 class Issuer:
@@ -72,6 +71,7 @@ class Issuer:
     Attributes:
         election: Decides whether this process signs.
         fleet: The sidecars that report.
+        tree: The tree of the latest beat, or None.
         key_change: Takes a new beat key.
         state: Numbers, epoch and orders; not to be changed from outside.
     """
@@ -90,13 +90,12 @@ class Issuer:
         self._trust_search = TrustSearch(trust, self.state)
         self._epoch_search = EpochSearch(trust, self.state)
         self._reader = PeerViewReader(trust, config.key_id, config.public)
-        keep_ms = max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms)
         self._tracker = tracker
         self.election = Election(trust.domain, config, process, self.state)
-        self.fleet = Fleet(trust.domain, keep_ms)
-        self._tree: FleetTree | None = None
+        self.fleet = Fleet(trust.domain, max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms))
+        self.tree: FleetTree | None = None
         self._proofs = ReportProofs(trust.domain, config.key_id)
-        self._reports = redis_keys.reports_key(trust.domain)
+        self._reports = FleetReader(trust.domain, self.fleet, config.interval_ms // 8)
         self._progress = BeatProgress()
         self._views: dict[PeerId, PeerView] = {}
         self._trust_repairs: dict[PeerId, tuple[WriteCommand, ...]] = {}
@@ -115,7 +114,7 @@ class Issuer:
     @property
     def covered(self) -> Sequence[Member]:
         """The sidecars whose reports the latest beat covers."""
-        return () if self._tree is None else self._tree.members
+        return () if self.tree is None else self.tree.members
 
     @property
     def content_store(self) -> ContentStore:
@@ -127,9 +126,8 @@ class Issuer:
         match event:
             case events.BeatDue():
                 self._start_beat(now)
-            case ev.PeerReplied() | events.PeerWrote() | ev.PeerFailed():
-                if self._progress.accept(event):
-                    self._advance(now)
+            case ev.PeerReplied() | events.PeerWrote() | ev.PeerFailed() | events.PeerAnswered():
+                self._on_reply(event, now)
             case ev.Stored() | ev.StoreFailed():
                 is_latest = event.generation == self.state.generation
                 if self._progress.phase is Phase.STORING and is_latest:
@@ -145,6 +143,13 @@ class Issuer:
         commands, self._commands = self._commands, []
         return commands
 
+    def _on_reply(self, event: events.Reply, now: Now) -> None:
+        if isinstance(event, events.PeerAnswered | ev.PeerFailed) and self._reports.awaits(event):
+            self._commands += self._reports.on_reply(event, now)
+            self._on_reports_read(now)
+        elif not isinstance(event, events.PeerAnswered) and self._progress.accept(event):
+            self._advance(now)
+
     def _start_beat(self, now: Now) -> None:
         if self._progress.phase is not Phase.IDLE:
             self._overdue = True
@@ -156,20 +161,18 @@ class Issuer:
 
     def _read_reports(self, now: Now) -> None:
         stale = self._proofs.cleanup_commands(self.fleet.take_unlisted())
-        writes = () if self.election.is_waiting else stale  # the proofs are those of the signer
+        may_write = not self.election.is_waiting  # the proofs are those of the signer
         # Peers that didn't reply last time are left out; the next step waits for them anyway.
-        peers, keys = self._answering or self._config.peers, (self._reports,)
-        self._commands += self._progress.read(
-            Phase.READING_REPORTS, peers, (), keys, writes, limit=REPORTS_MAX_BYTES
-        )
-        self._advance(now)
+        peers, writes = self._answering or self._config.peers, stale if may_write else ()
+        self._progress.enter(Phase.READING_REPORTS, ())
+        self._commands += self._reports.begin(peers, now, writes, may_write=may_write)
+        self._on_reports_read(now)
 
     def _on_reports_read(self, now: Now) -> None:
-        self._set_condition(Condition.REPORTS_UNREAD, self._progress.failures)
-        replies = self._progress.replies.values()
-        self.fleet.update([values.get(self._reports, ()) for values in replies], now)
-        self._set_condition(Condition.LOG_SHRUNK, self.fleet.shrunk_logs)
-        self._read_peers(now)
+        if not self._reports.is_reading:
+            self._reports.finish(now)
+            self._set_conditions(self._reports.conditions(now))
+            self._read_peers(now)
 
     def _read_peers(self, now: Now) -> None:
         self._sent, claims = now, self.election.claims
@@ -193,8 +196,6 @@ class Issuer:
                 self._claim_numbers(now)
             case Phase.CLAIMING:
                 self._on_claimed(now)
-            case Phase.READING_REPORTS:
-                self._on_reports_read(now)
             case Phase.WRITING:
                 self._on_written(now)
             case _:  # pragma: no cover - the other phases wait for no peer
@@ -332,9 +333,9 @@ class Issuer:
         current, trust, issued_at = self.state.epoch, self.trust, self._sent.wall
         assert current is not None, "checked by _is_beat_refused"
         trust_ref = TrustRef(version=trust.version, sha256=trust.sha256)
-        self._tree = self.fleet.build_tree(current, trust_ref, self.state.halts)
+        self.tree = self.fleet.build_tree(current, trust_ref, self.state.halts)
         self._beat = build_beat(
-            trust, self._config, self.state, current, self._tree.summary, issued_at, head=head
+            trust, self._config, self.state, current, self.tree.summary, issued_at, head=head
         )
         payload = canonical.dump(self._beat)
         self._beat_sha256 = canonical.digest(payload)
@@ -348,11 +349,11 @@ class Issuer:
             self._end_beat(now)
             return
         self._set_condition(Condition.SIGN_FAILED, "")
-        assert self._tree is not None, "built with the beat"
+        assert self.tree is not None, "built with the beat"
         assert self._beat is not None, "it was signed"
-        proofs = self._proofs.proof_commands(self._tree, self._beat_sha256)
-        lines = (*proofs, *beat_commands(self._beat, event.envelope))
-        writes = dict.fromkeys(self._config.peers, lines)
+        held = dict.fromkeys(self._config.peers) | {p: v.own for p, v in self._views.items()}
+        lines = beat_commands(self._beat, event.envelope)
+        writes = self._proofs.commands_by_peer(self.tree, self._beat_sha256, held, lines)
         self._commands += self._progress.write(Phase.WRITING, writes)
         self._advance(now)
 

@@ -8,7 +8,7 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer import fleet
-from sidecar.core.issuer.fleet import FORGERIES_MAX, GONE_KEEPS, Fleet, FleetTree
+from sidecar.core.issuer.fleet import GONE_KEEPS, Fleet, FleetTree
 from sidecar.core.log import merkle
 from sidecar.core.objects import epoch, halt, report
 from sidecar.core.objects.epoch import Epoch
@@ -179,7 +179,7 @@ def test_invalid_reports_and_those_of_other_domains_are_ignored(empty: Fleet) ->
 
 
 def test_forged_reports_of_one_peer_are_checked_up_to_a_limit(empty: Fleet) -> None:
-    rubbish = [b"%d" % number for number in range(3 * FORGERIES_MAX)]
+    rubbish = [b"%d" % number for number in range(20 * fleet.NEW_MAX)]
     looks = 0
     while not counted_reports(empty):
         empty.update([[*rubbish, raw(1)]], builders.now())
@@ -289,7 +289,7 @@ def test_an_instance_with_another_epoch_or_trust_document_differs(empty: Fleet) 
         raw(1), raw(2, epoch=None), raw(3, trust=other),
         raw(4, epoch=Mark(seq=1, sha256="0" * 64)), raw(5, epoch=Mark(seq=2, sha256=EPOCH.sha256)),
     ]], builders.now())  # fmt: skip
-    assert census(empty).summary.diverged == 4
+    assert census(empty).diverged == 4
 
 
 def epoch_with_instances(*numbers: int) -> Epoch:

@@ -82,6 +82,8 @@ def test_issued_at_is_sampled_between_the_reports_and_the_peers(stopped_at: int)
         if isinstance(command, ReadPeer):
             for key in command.hashes:
                 asked[key].append(world.ms)
+        if isinstance(command, issuing.AskPeer):
+            asked[REPORTS].append(world.ms)
         if len(world.log) == stopped_at:
             world.ms += 60_000
 
@@ -99,6 +101,9 @@ def test_a_silent_peer_delays_a_beat_only_once() -> None:
     reads = [command for command in world.log[start:] if isinstance(command, ReadPeer)]
     silent = [command.hashes for command in reads if command.peer == PEERS[0]]
     assert silent == [(HALTS, CLAIMS)]
+    assert PEERS[0] not in {
+        one.peer for one in world.log[start:] if isinstance(one, issuing.AskPeer)
+    }
 
 
 def test_the_ttl_is_at_most_the_signed_limit() -> None:
@@ -107,10 +112,18 @@ def test_the_ttl_is_at_most_the_signed_limit() -> None:
     assert world.must_beat().body.ttl_ms == TRUST.body.limits.ttl_max_ms
 
 
+def reads_after_the_reports(world: World) -> list[ReadPeer]:
+    """Begin a beat, answer the reads of the reports, and return the reads of the next step."""
+    commands = world.issuer.handle(issuing.BeatDue(), world.now())
+    for command in commands:
+        if isinstance(command, issuing.AskPeer):
+            commands += world.issuer.handle(world.answer(command), world.now())
+    return [command for command in commands if isinstance(command, ReadPeer)]
+
+
 def test_a_beat_is_signed_after_all_peers_replied() -> None:
     world = World()
-    commands = world.issuer.handle(issuing.BeatDue(), world.now())
-    reads = [command for command in commands if isinstance(command, ReadPeer)]
+    reads = reads_after_the_reports(world)
     assert len(reads) == 3
     for read in reads[:2]:
         answer = world.answer(read)
@@ -121,14 +134,14 @@ def test_a_beat_is_signed_after_all_peers_replied() -> None:
 def test_late_and_unrequested_replies_are_ignored() -> None:
     world = World()
     world.must_beat()
-    commands = world.issuer.handle(issuing.BeatDue(), world.now())
-    reads = [command for command in commands if isinstance(command, ReadPeer)]
+    reads = reads_after_the_reports(world)
     step = reads[0].round
     events: list[issuing.Event] = [
         *(PeerReplied(read.peer, step - 1, {}) for read in reads),
         *(PeerFailed(read.peer, step + 1, "timeout") for read in reads),
         *(issuing.PeerWrote(read.peer, step - 1) for read in reads),
         PeerReplied(PeerId("stranger"), step, {}),
+        issuing.PeerAnswered(reads[0].peer, step, []),
         issuing.Signed(b"never asked for"),
         issuing.SignFailed("never asked for"),
         Stored(99),

@@ -6,11 +6,10 @@ import msgspec
 import pytest
 
 from sidecar.core import canonical
-from sidecar.core.follower.events import PeerFailed, ReadPeer
+from sidecar.core.follower.events import PeerFailed
 from sidecar.core.issuer import events
 from sidecar.core.issuer.events import BeatEnded, Condition, Sign, WritePeer
 from sidecar.core.issuer.fleet import KEEP_MIN_MS, KEEP_TTLS
-from sidecar.core.issuer.issuer import REPORTS_MAX_BYTES
 from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.objects import beat, halt, report
 from sidecar.core.objects.beat import Beat
@@ -23,7 +22,6 @@ from tests.core.issuer_world import (
     PEERS,
     PROOFS,
     REPORTS,
-    SECOND,
     SETTING,
     TRUST,
     World,
@@ -76,12 +74,10 @@ def test_reports_are_read_before_issued_at_is_sampled() -> None:
     world.put_report(1)
     reads: list[int] = []
     world.before = lambda command: (
-        reads.append(world.ms)
-        if isinstance(command, ReadPeer) and REPORTS in command.hashes
-        else None
+        reads.append(world.ms) if isinstance(command, events.AskPeer) else None
     )
     made = world.must_beat()
-    assert len(reads) == len(PEERS)
+    assert len(reads) == 2 * len(PEERS), "the hash and the search for pods"
     assert made.body.issued_at >= builders.NOW + max(reads)
 
 
@@ -95,12 +91,16 @@ def test_proofs_are_written_before_the_beat_in_the_same_batch() -> None:
         assert commands[0][1] == PROOFS
 
 
-def test_sidecars_that_differ_from_the_beat_are_counted() -> None:
+def test_sidecars_that_differ_from_the_beat_count_only_if_the_epoch_lists_them() -> None:
+    """Otherwise any pod could invent enough of them to stop the fleet."""
     world = World()
     world.put_report(1)
     world.put_report(2, epoch=None)
-    assert world.must_beat().body.fleet.diverged == 1
-    world.put_epoch(SECOND)
+    assert world.must_beat().body.fleet.diverged == 0
+    assert world.issuer.tree.diverged == 1, "operators still see it"
+    roster = tuple(builders.instance_key(number).key_id for number in (1, 2))
+    scope = msgspec.structs.replace(FIRST.predicate.scope, instances=roster)
+    world.put_epoch(make_epoch(FIRST, scope=scope, reason="listed"))
     assert world.must_beat().body.fleet.diverged == 2
 
 
@@ -161,10 +161,8 @@ def test_a_peer_without_readable_reports_still_counts(kind: str) -> None:
     honest = world.answer
 
     def flooded(command: events.Command) -> events.Event | None:
-        if isinstance(command, ReadPeer) and REPORTS in command.hashes:
-            assert command.max_bytes == REPORTS_MAX_BYTES
-            if command.peer != PEERS[2]:
-                return PeerFailed(command.peer, command.round, kind)
+        if isinstance(command, events.AskPeer) and command.peer != PEERS[2]:
+            return PeerFailed(command.peer, command.round, kind)
         return honest(command)
 
     world.answer = flooded  # type: ignore[method-assign]

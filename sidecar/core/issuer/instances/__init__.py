@@ -1,0 +1,1 @@
+"""The instances that an authority knows: who gets a place, and the tree over them."""
