@@ -29,6 +29,7 @@ from sidecar.authority.peer_lanes import PeerLike as PeerLike  # noqa: PLC0414
 from sidecar.authority.state_file import StateStore
 from sidecar.clock import Clock
 from sidecar.config.sections import AuthorityConfig
+from sidecar.core.envelope import KeyId
 from sidecar.core.follower import events
 from sidecar.core.follower.events import ReadPeer, Store, WakeAfter
 from sidecar.core.issuer import events as issuing
@@ -52,6 +53,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
 
@@ -228,6 +230,10 @@ class IssuerDriver:
     def key(self) -> Signer:
         """The beat key in use."""
         return self._keys[self._issuer.key_change.config.key_id]
+
+    def pod_keys(self, key_id: KeyId) -> Mapping[PeerId, PodKeys]:
+        """Return the keys under which an instance writes, for each peer on which they are known."""
+        return self._issuer.reports.keys_of(key_id)
 
     def offer_key(self, key: Signer) -> None:
         """Sign with this beat key as soon as sidecars accept it."""

@@ -71,6 +71,7 @@ class Issuer:
     Attributes:
         election: Decides whether this process signs.
         fleet: The sidecars that report.
+        reports: Reads their reports.
         tree: The tree of the latest beat, or None.
         key_change: Takes a new beat key.
         state: Numbers, epoch and orders; not to be changed from outside.
@@ -95,7 +96,7 @@ class Issuer:
         self.fleet = Fleet(trust.domain, max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms))
         self.tree: FleetTree | None = None
         self._proofs = ReportProofs(trust.domain, config.key_id)
-        self._reports = FleetReader(trust.domain, self.fleet, config.interval_ms // 8)
+        self.reports = FleetReader(trust.domain, self.fleet, config.interval_ms // 8)
         self._progress = BeatProgress()
         self._views: dict[PeerId, PeerView] = {}
         self._trust_repairs: dict[PeerId, tuple[WriteCommand, ...]] = {}
@@ -144,8 +145,8 @@ class Issuer:
         return commands
 
     def _on_reply(self, event: events.Reply, now: Now) -> None:
-        if isinstance(event, events.PeerAnswered | ev.PeerFailed) and self._reports.awaits(event):
-            self._commands += self._reports.on_reply(event, now)
+        if not isinstance(event, ev.PeerReplied | events.PeerWrote) and self.reports.awaits(event):
+            self._commands += self.reports.on_reply(event, now)
             self._on_reports_read(now)
         elif not isinstance(event, events.PeerAnswered) and self._progress.accept(event):
             self._advance(now)
@@ -165,13 +166,13 @@ class Issuer:
         # Peers that didn't reply last time are left out; the next step waits for them anyway.
         peers, writes = self._answering or self._config.peers, stale if may_write else ()
         self._progress.enter(Phase.READING_REPORTS, ())
-        self._commands += self._reports.begin(peers, now, writes, may_write=may_write)
+        self._commands += self.reports.begin(peers, now, writes, may_write=may_write)
         self._on_reports_read(now)
 
     def _on_reports_read(self, now: Now) -> None:
-        if not self._reports.is_reading:
-            self._reports.finish(now)
-            self._set_conditions(self._reports.conditions(now))
+        if not self.reports.is_reading:
+            self.reports.finish(now)
+            self._set_conditions(self.reports.conditions(now))
             self._read_peers(now)
 
     def _read_peers(self, now: Now) -> None:

@@ -110,6 +110,16 @@ class FleetReader:
         known = self._peers[peer].pods.known if peer in self._peers else {}
         return {key_id: pod.keys for key_id, pod in known.items()}
 
+    def keys_of(self, key_id: KeyId) -> dict[PeerId, PodKeys]:
+        """Return the keys of one instance on each peer on which they are known."""
+        known = {peer: reads.pods.known.get(key_id) for peer, reads in self._peers.items()}
+        return {peer: pod.keys for peer, pod in known.items() if pod is not None}
+
+    def unverified_reports(self, peer: PeerId) -> list[bytes]:
+        """Return what the current read has found on a peer; no signature is checked."""
+        reads = self._asked.get(peer)
+        return [one.raw for one in (*reads.pods.offers(), *reads.hash.offers())] if reads else []
+
     def reports(self, peer: PeerId) -> list[Report]:
         """Return the valid reports that the last read has found on a peer."""
         offers = self._asked[peer].offers if peer in self._asked else []
