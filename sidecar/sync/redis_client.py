@@ -129,15 +129,18 @@ class Peer:
         reads += [("HGET", key, field) for key, field in command.fields]
         reads += [("HVALS", key) for key in command.hashes]
         single = (
+            *command.before_writes,
             *command.strings,
             *(redis_keys.field_name(key, field) for key, field in command.fields),
         )
 
         async def talk(connection: Connection) -> _WrittenAndRead:
-            await connection.send([*command.writes, *reads, ("ECHO", tag)])
+            first: list[CommandLine] = [("GET", key) for key in command.before_writes]
+            await connection.send([*first, *command.writes, *reads, ("ECHO", tag)])
             connection.limit(command.max_bytes + len(tag))
+            replies = [await connection.reply() for _ in first]
             faults = tuple([await _write_fault(connection) for _ in command.writes])
-            replies = [await connection.reply() for _ in reads]
+            replies += [await connection.reply() for _ in reads]
             await _expect_tag(connection, tag)
             return _values_by_key(single, command.hashes, replies), faults
 
