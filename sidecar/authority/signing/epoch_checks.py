@@ -1,7 +1,7 @@
 """Check the next epoch against the previous one, the running authorities and other signers."""
 
 import asyncio
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 
 from sidecar.authority.issuer_driver import PeerLike
@@ -72,12 +72,15 @@ def check_removals(
 @asynccontextmanager
 async def claim_successor(
     peers: Sequence[PeerLike], trust: Trust, prev: Epoch | None, claim_id: bytes
-) -> AsyncIterator[None]:
+) -> AsyncIterator[Callable[[], Awaitable[None]]]:
     """Keep other commands from signing an epoch after `prev` until the block ends.
 
     Two epochs with one number would stop all beats. Each peer remembers the first claim that it
     gets, and only one claim can be on a majority of the peers. Inside the block, check that `prev`
     is still the newest epoch.
+
+    A claim expires, so a peer whose memory a pod fills may evict it. The block gets a function that
+    writes the claim again. Call it after signing, and then check `prev` once more.
 
     Args:
         peers: The peers that answer.
@@ -94,15 +97,20 @@ async def claim_successor(
         await peer_objects.publish([peer], [("SET", key, claim_id, "NX", "PX", str(CLAIM_MS))])
         return (await peer_objects.read_unverified([peer], (key,)))[0]
 
-    holders = await asyncio.gather(*map(claim, peers))
-    won = [peer for peer, found in zip(peers, holders, strict=True) if found == [claim_id]]
-    try:
+    won: list[PeerLike] = []
+
+    async def claim_all() -> None:
+        holders = await asyncio.gather(*map(claim, peers))
+        won[:] = [peer for peer, found in zip(peers, holders, strict=True) if found == [claim_id]]
         if len(won) <= trust.body.quorum.n // 2 and len(won) < sum(map(len, holders)):
             raise CeremonyError(
-                "another command is signing the next epoch, so nothing was signed; run this "
+                "another command is signing the next epoch, so nothing was published; run this "
                 f"command again. If the other one was killed, wait {CLAIM_MS // 1000} seconds"
             )
-        yield
+
+    try:
+        await claim_all()
+        yield claim_all
     finally:
         # The account of commands may not delete keys, so the claim is left to expire at once.
         await peer_objects.publish(won, [("SET", key, claim_id, "PX", "1")])

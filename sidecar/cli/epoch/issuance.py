@@ -206,14 +206,22 @@ async def _sign_and_publish(
     working = [peer for peer in peers if peer.id in answered]
     variants = plan.variants().values()
     need = max(before.trust.body.quorum.w, *(own.compiled_profile.write for own in variants))
-    async with epoch_checks.claim_successor(working, before.trust, before.epoch, fresh_bytes(16)):
+    claim = epoch_checks.claim_successor(working, before.trust, before.epoch, fresh_bytes(16))
+
+    async def unchanged_trust() -> Trust:
         _, trust, state = await read_newest_state(working, before.trust)
         if (trust.sha256, state.newest) != (before.trust.sha256, before.epoch):
             raise CeremonyError(
                 "another epoch or trust document was published in the meantime, so nothing was "
-                "signed; run the command again"
+                "published; run the command again"
             )
+        return trust
+
+    async with claim as claim_again:
+        trust = await unchanged_trust()
         epoch, raw = object_signer.make_epoch(plan, trust, before.epoch, signers, clock.now().wall)
+        await claim_again()
+        await unchanged_trust()
         lines = peer_objects.epoch_commands(trust, epoch, raw, plan.blobs)
         return _Issued(epoch, raw, need, await peer_objects.publish(peers, lines))
 
