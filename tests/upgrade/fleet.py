@@ -232,6 +232,10 @@ class RollingFleet:
         )
         return json.loads(output)["config_sha256"]
 
+    def _login(self, _account):
+        """Return the keys with which `reader` or `writer` logs in to a peer."""
+        return {}
+
     def _write_files(self):
         peers = [
             {"id": f"p{number}", "url": f"redis://{HOST}:{peer.port}/0"}
@@ -239,7 +243,7 @@ class RollingFleet:
         ]
         for number, authority in enumerate(self.authorities, start=1):
             self._write(authority.name, "AuthorityConfig", configuration.authority_spec(
-                authority.name, peers, TIMING, {
+                authority.name, [peer | self._login("writer") for peer in peers], TIMING, {
                     "keys": {"beat": f"trust/keys/beat-{number}.key"},
                     "listen": {"status": f"{HOST}:{authority.status}"},
                 },
@@ -247,7 +251,7 @@ class RollingFleet:
         for sidecar in self.sidecars:
             listen = {port: f"{HOST}:{getattr(sidecar, port)}" for port in ("inbound", "status")}
             self._write(sidecar.name, "SidecarConfig", configuration.sidecar_spec(
-                sidecar.name, peers, TIMING,
+                sidecar.name, [peer | self._login("reader") for peer in peers], TIMING,
                 {"service": "chat", "listen": listen, "drain": {"delay": f"{DELAY_MS}ms"}},
             ))  # fmt: skip
         for member in self.members:

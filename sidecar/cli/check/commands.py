@@ -21,6 +21,7 @@ from click.core import ParameterSource
 from sidecar import clock
 from sidecar.cli import kubectl
 from sidecar.cli.check import (
+    account_checks,
     digest_keys,
     file_checks,
     fleet_checks,
@@ -51,6 +52,8 @@ CHECKS: Mapping[str, Callable[[Deployment], Iterable[Finding]]] = {
     "peers": peer_checks.peers,
     "quorum": peer_checks.quorum,
     "data": peer_checks.data,
+    "limits": account_checks.limits,
+    "accounts": account_checks.accounts,
     "config": file_checks.configuration,
     "keys": file_checks.keys,
     "expiry": file_checks.expiry,

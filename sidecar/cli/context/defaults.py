@@ -96,6 +96,7 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
     **dict.fromkeys(
         ("halts", "wait", "epoch show", "epoch history", "policy publish", "trust publish"), _PEERS
     ),
+    "peers accounts": (_AUTHORITY,),
     "epoch verify": (_TRUST,),
     **dict.fromkeys(
         ("trust add-key", "trust revoke", "trust set", "trust set-threshold", "trust renew"), _DRAFT

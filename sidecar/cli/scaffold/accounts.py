@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from sidecar import atomic_file, saved_text
+from sidecar import atomic_file, bounded_read, saved_text
 from sidecar.cli import bundled_files
 from sidecar.cli.output.console import CliError
 from sidecar.core import canonical
@@ -22,9 +22,12 @@ FOLDER = "passwords"
 DIGEST_KEY_FILE = f"{FOLDER}/digest-key"
 MASTER_FILE = f"{FOLDER}/master"
 SERVICES_FOLDER = f"{FOLDER}/services"
+ACL_FILE, SCRIPT_FILE = "peers/users.acl", "peers/accounts.txt"
+NAME_RULE = (
+    "use up to 63 lowercase letters, digits, '.', '_' and '-', and begin with a letter or digit"
+)
 _SUFFIX = ".password"
 _PASSWORD_BYTES = 32
-_MAX_FILE_BYTES = 4096
 # As core.canonical.Name. Such a name has no character with a meaning in a path or an ACL rule.
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
 
@@ -54,21 +57,21 @@ def service_password(master: str, domain: str, service: str) -> str:
     return hmac.digest(master.encode(), service_username(domain, service).encode(), "sha256").hex()
 
 
+def is_name(text: str) -> bool:
+    """Return whether a text can be the name of a domain or a service."""
+    return _NAME.fullmatch(text) is not None
+
+
 def _checked(name: str) -> str:
-    if not _NAME.fullmatch(name):
-        raise CliError(
-            f"{name!r} cannot be part of the name of an account; use up to 63 lowercase letters, "
-            "digits, '.', '_' and '-', and begin with a letter or a digit"
-        )
+    if not is_name(name):
+        raise CliError(f"{name!r} cannot be part of the name of an account; {NAME_RULE}")
     return name
 
 
 def read_password(file: Path) -> str:
     """Return the password in a file, which may have any encoding and line ending."""
     try:
-        with file.open("rb") as stream:
-            raw = stream.read(_MAX_FILE_BYTES + 1)
-        lines = saved_text.filled_lines(raw) if len(raw) <= _MAX_FILE_BYTES else []
+        lines = saved_text.filled_lines(bounded_read.SECRET.read(file))
         password = lines[0].decode() if len(lines) == 1 else ""
     except OSError as error:
         raise CliError(f"{file}: cannot read the password: {error.strerror}") from None
@@ -109,7 +112,7 @@ def services_of(folder: Path) -> list[str]:
     """Return the services whose passwords are in the folder of a deployment."""
     files = (folder / SERVICES_FOLDER).glob(f"*{_SUFFIX}")
     names = (file.name.removesuffix(_SUFFIX) for file in files)
-    return sorted(filter(_NAME.fullmatch, names))
+    return sorted(filter(is_name, names))
 
 
 def template_rules(domain: str, account: str, digests: Iterable[str], service: str = "") -> str:

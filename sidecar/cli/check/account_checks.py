@@ -1,0 +1,159 @@
+"""Checks of the accounts and limits with which the peers keep one pod from harming others."""
+
+import asyncio
+import re
+from collections.abc import Iterator, Mapping, Sequence
+
+from sidecar.bounded_read import MIB
+from sidecar.cli.check.deployment import Deployment
+from sidecar.cli.check.finding import Finding, list_names
+from sidecar.cli.fleet_status.peer_queries import ask
+from sidecar.cli.output.console import CliError
+from sidecar.cli.peers import fleet_use, peer_logins, server_limits
+from sidecar.cli.peers.account_folder import Account, AccountFolder
+from sidecar.cli.scaffold.accounts import READER
+from sidecar.sync.redis_client import Peer
+
+_SAMPLE_S = 0.6  # longer than two rounds of a sidecar with the default `sync.poll`
+_UPGRADE = "epochgate peers accounts --service NAME"
+_DROP = "epochgate peers accounts --drop-shared"
+
+
+def accounts(deployment: Deployment) -> Iterator[Finding]:
+    """Each sidecar uses the account of its service, and no shared account is left."""
+    if not deployment.fleet.servers:
+        yield Finding("skipped", "no peer can be read")
+    elif not _has_accounts(deployment):
+        yield Finding("skipped", "the peers have no accounts, so one pod can harm all others")
+    else:
+        shared = _shared_account(deployment)
+        findings = deployment.files.target.run(lambda peers: _read(deployment, shared, peers))
+        yield from findings or [Finding("ok", "no sidecar uses a shared account")]
+
+
+def _has_accounts(deployment: Deployment) -> bool:
+    return any(peer.username not in (None, "default") for peer in deployment.files.target.addresses)
+
+
+def _shared_account(deployment: Deployment) -> Account | None:
+    """Return the shared account, if its password is beside that of the authority."""
+    writer = deployment.files.target.addresses[0]
+    if deployment.files.authority is None or writer.password_file is None:
+        return None
+    try:
+        folder = AccountFolder(
+            writer.password_file.parent.parent, deployment.fleet.trust.domain, writer
+        )
+        return next((one for one in folder.accounts() if one.kind == READER), None)
+    except (CliError, OSError):
+        return None  # `epochgate peers accounts` says what is wrong with these files
+
+
+async def _read(
+    deployment: Deployment, shared: Account | None, peers: Sequence[Peer]
+) -> list[Finding]:
+    fleet, findings = deployment.fleet, []
+    working = [peer for peer in peers if peer.id in fleet.servers]
+    use = await fleet_use.read_shared(working, fleet.trust.domain)
+    # The hash also keeps the last report of a sidecar that has changed its account since.
+    users = [
+        name
+        for name, body in use.instances.items()
+        if name in fleet.sidecars and body.sent_at >= fleet.sidecars[name].signed_at
+    ]
+    if users:
+        findings.append(Finding(
+            "warning", f"these sidecars share an account, so one can harm all: {list_names(users)}",
+            f"Give each service an account of its own: {_UPGRADE}",
+        ))  # fmt: skip
+    elif shared is not None and (
+        names := [
+            p.id for p in working if await peer_logins.log_in(p.address, shared) == "accepted"
+        ]
+    ):
+        findings.append(Finding(
+            "warning", f"the shared account {shared.name} still exists on {list_names(names)}",
+            f"Its password lets a pod fill the peers. Remove it: {_DROP}",
+        ))  # fmt: skip
+    refusing = await asyncio.gather(*map(_keeps_refusing_reports, working))
+    if names := [peer.id for peer, is_so in zip(working, refusing, strict=True) if is_so]:
+        findings.append(Finding(
+            "warning",
+            f"a sidecar keeps sending reports that its account may not write to "
+            f"{list_names(names)}, so authorities do not see it",
+            "Upgrade the sidecars before version 0.3.0 that have the account of a service.",
+        ))  # fmt: skip
+    return findings
+
+
+async def _keeps_refusing_reports(peer: Peer) -> bool:
+    """Return whether a peer refuses HSET again and again. A current sidecar tries it only once."""
+    count = await _refused_writes(peer)
+    for _ in range(2):
+        if count == 0:
+            return False
+        await asyncio.sleep(_SAMPLE_S)
+        before, count = count, await _refused_writes(peer)
+        if count <= before:
+            return False
+    return True
+
+
+async def _refused_writes(peer: Peer) -> int:
+    info = await ask(peer.address, "INFO", "commandstats")
+    pattern = rb"cmdstat_hset:[^\n]{0,200}rejected_calls=([0-9]{1,20})"
+    found = re.search(pattern, info) if isinstance(info, bytes) else None
+    return int(found[1]) if found else 0
+
+
+def limits(deployment: Deployment) -> Iterator[Finding]:
+    """The peers have room for the fleet, and for beats and halts whatever pods write."""
+    servers = {peer: info for peer, info in deployment.fleet.servers.items() if info}
+    sidecars = len(deployment.fleet.sidecars)
+    findings = [
+        finding
+        for peer, info in servers.items()
+        for finding in _limits(peer, info, sidecars, has_accounts=_has_accounts(deployment))
+    ]
+    if findings:
+        yield from sorted(findings, key=lambda finding: finding.advice)
+    elif servers:
+        yield Finding("ok", f"the limits of {list_names(servers)} are enough for this fleet")
+    else:
+        yield Finding("skipped", "no peer shows its settings to this account")
+
+
+def _limits(
+    peer: str, info: Mapping[str, str], sidecars: int, *, has_accounts: bool
+) -> Iterator[Finding]:
+    maxclients, maxmemory = (_number(info, name) for name in ("maxclients", "maxmemory"))
+    needed = server_limits.connections(sidecars)
+    wanted = server_limits.settings(max(maxclients, needed), sidecars)
+    advice = f"Set these on the server: {_quote(wanted)}."
+    if 0 < maxclients < needed:
+        text = f"{peer} accepts {maxclients} connections, but this fleet needs {needed}"
+        yield Finding("warning", text, advice)
+    if not has_accounts:
+        return  # no limit protects a server on which every client may run every command
+    policy = info.get("maxmemory_policy", "")
+    if not maxmemory:
+        yield Finding("warning", f"{peer} has no `maxmemory`, so one pod can fill it", advice)
+    elif maxmemory < (least := server_limits.memory_bytes(maxclients, sidecars)):
+        text = f"{peer} has {maxmemory // MIB} MiB, but its `maxclients` and this fleet need"
+        yield Finding("warning", f"{text} {-(-least // MIB)} MiB", advice)
+    if policy != server_limits.POLICY and not policy.startswith("allkeys"):  # `peers` names these
+        harm = "keep beats and halts out" if policy == "noeviction" else "evict other pods' reports"
+        settings = [f"maxmemory-policy {server_limits.POLICY}", *server_limits.CONNECTION_LIMITS]
+        yield Finding(
+            "warning", f"{peer} has the eviction policy {policy[:32]}, so one pod can {harm}",
+            f"Set these on the server: {_quote(settings)}.",
+        )  # fmt: skip
+
+
+def _number(info: Mapping[str, str], name: str) -> int:
+    text = info.get(name, "")
+    return int(text) if re.fullmatch(r"[0-9]{1,20}", text) else 0
+
+
+def _quote(settings: Sequence[str]) -> str:
+    return ", ".join(f"`{line}`" for line in settings)

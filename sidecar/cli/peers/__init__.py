@@ -1,0 +1,1 @@
+"""`epochgate peers`: manage the accounts of the Redis peers."""
