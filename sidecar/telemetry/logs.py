@@ -55,6 +55,7 @@ AUDIT_ROOM = "audit_room"
 AUDIT_PRUNED = "audit_pruned"
 AUDIT_UNRESERVED = "audit_unreserved"
 AUDIT_UNCOMPARED = "audit_uncompared"
+CHECKPOINT_REPLACED = "checkpoint_replaced"
 CONNECTIONS_LOWERED = "connections_lowered"
 SINK = "sink"
 LOG_STORE = "log_store"
@@ -119,7 +120,11 @@ EVENTS: Mapping[str, Event] = {
         _WARNING, "An environment variable resembles a configuration key, but has no effect."
     ),
     ORDER: Event(_WARNING, "A signed order to halt or to resume has arrived."),
-    PEER: Event(("info", "warning"), "A Redis peer has failed, or works again."),
+    PEER: Event(
+        ("info", "warning"),
+        "A Redis peer has failed, or works again. `writes` says where the sidecar's account lets "
+        "it write its reports: `shared-keys`, `pod-keys`, or nowhere (`denied`).",
+    ),
     AUTHORITY_STATE: Event(
         ("info", "warning"),
         "The sidecar gets no new beats from an authority although the peers answer, or it gets "
@@ -171,6 +176,11 @@ EVENTS: Mapping[str, Event] = {
         _WARNING,
         "The audit log cannot be compared with a checkpoint on a peer, because the necessary "
         "records were deleted (`audit.retention`).",
+    ),
+    CHECKPOINT_REPLACED: Event(
+        _WARNING,
+        "Somebody else has written over this sidecar's checkpoint on a peer, so that peer could "
+        "not have shown a rollback of the audit log. The sidecar writes the checkpoint again.",
     ),
     WITNESS: Event(_INFO, "A witness works again after a failure."),
     SINK: Event(

@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from sidecar.clock import Clock
 from sidecar.core.decision.gate import closed_reason
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
+from sidecar.core.follower.delivery.report_writer import DENIED
 from sidecar.core.follower.events import (
     Conflict,
     LifecycleTrace,
@@ -50,7 +51,7 @@ class Observer:
 
     __slots__ = (
         "_causes", "_clock", "_failing_peers", "_log", "_metrics", "_peers", "_problems", "_seen",
-        "_served", "_snapshot", "_warned_policy", "diagnosis",
+        "_served", "_snapshot", "_warned_policy", "_ways", "diagnosis",
     )  # fmt: skip
 
     def __init__(self, metrics: Metrics, log: Log, clock: Clock) -> None:
@@ -62,6 +63,7 @@ class Observer:
         self._warned_policy = ""
         self._peers: dict[str, dict[str, object]] = {}
         self._problems: dict[str, PeerProblem] = {}  # by peer: the latest one
+        self._ways: Mapping[PeerId, str] = {}
         self._failing_peers: set[str] = set()
         self.diagnosis = Diagnosis(metrics.authorities, log)
 
@@ -191,6 +193,7 @@ class Observer:
             case RoundEnded():
                 if event.beats is not None:
                     self.diagnosis.on_beats(event.beats, self._clock())
+                self._ways = event.ways
                 self.on_round_end(event.results, event.outcome, event.duration_ms, event.findings)
             case TrustAdopted():
                 self._log.info(logs.TRUST, version=event.version, sha256=event.sha256)
@@ -240,9 +243,11 @@ class Observer:
             self._metrics.peer_last_success.set(wall_ms / _MS_PER_S, peer)
         latest = self._problems.get(peer)
         problem = latest.detail if latest is not None and latest.fault == result else None
-        if shown["result"] != result or shown.get("problem") != problem:
-            write = self._log.info if is_up else self._log.warning
+        way = self._ways.get(PeerId(peer))
+        if (shown["result"], shown.get("problem"), shown.get("writes")) != (result, problem, way):
+            write = self._log.info if is_up and way != DENIED else self._log.warning
             why = {} if problem is None else {"problem": problem}
+            why |= {} if way is None else {"writes": way}
             write(logs.PEER, peer=peer, result=result, before=shown["result"], **why)
             shown["result"] = result
             shown.pop("problem", None)
@@ -259,7 +264,7 @@ class Observer:
         return None if self._served else self._seen[1] or Reason.STARTING
 
     def peers(self) -> dict[str, dict[str, object]]:
-        """Return for each peer its last result, when it last succeeded (ms), and its problem."""
+        """Return for each peer its last result and success (ms), its problem, and its way."""
         return {peer: dict(shown) for peer, shown in self._peers.items()}
 
     def failing_peers(self) -> tuple[str, ...]:

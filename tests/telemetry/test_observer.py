@@ -208,6 +208,16 @@ def test_each_finding_of_a_peer_is_counted_and_the_first_is_its_result(world: Wo
     assert [line["result"] for line in world.lines.read()] == ["EG103"]
 
 
+def test_the_way_of_writing_to_a_peer_is_shown_and_logged_when_it_changes(world: World) -> None:
+    r1 = PeerId("r1")
+    for way in ("shared-keys", "pod-keys", "pod-keys", "denied"):
+        world.observer.on_event(RoundEnded(1, {r1: "ok"}, "agreed", 20, (), ways={r1: way}))
+        assert world.observer.peers()["r1"]["writes"] == way
+    assert [(line["writes"], line["level"]) for line in world.lines.read()] == [
+        ("shared-keys", "info"), ("pod-keys", "info"), ("denied", "warning"),
+    ]  # fmt: skip
+
+
 def test_the_problem_of_a_peer_is_logged_once_and_shown_until_it_succeeds(world: World) -> None:
     r1 = PeerId("r1")
 
