@@ -9,7 +9,6 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from sidecar.core import canonical
 from sidecar.core.decision import gate
 from sidecar.core.decision.gate import Denial, Exempt, Gate, Permit
 from sidecar.core.decision.snapshot import Snapshot
@@ -20,6 +19,7 @@ from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.lease import Lease
 from sidecar.core.objects import report
 from sidecar.core.objects.beat import Beat
+from sidecar.core.objects.fleet_leaves import NONCE_BYTES
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import ProtocolError
@@ -30,7 +30,7 @@ from tests.simulation import checkers, fresh, succession
 from tests.simulation.clocks import WILD_NS, NodeClocks
 from tests.simulation.look import Look
 from tests.simulation.machine import Machine
-from tests.simulation.peers import Found, Network
+from tests.simulation.network import Network
 from tests.simulation.promise import Promise
 from tests.simulation.scenario import Scenario
 from tests.simulation.seen import Seen, Sent
@@ -41,7 +41,6 @@ if TYPE_CHECKING:
     from sidecar.core.lease.quorum import PeerId
 
 PERMIT = "permit"  # in the tally, beside the codes of the reasons
-CREEP_MS = fresh.STEP_MS // 2  # from one tick to the next: no step that a sidecar would notice
 GLANCE = 0  # number of reads that belong to no round
 HINT_GAP_NS = 50 * NS_PER_MS  # from one hint of a peer to the next that is heard
 HEADS = tuple(
@@ -75,6 +74,7 @@ class SimulatedSidecar(Machine):
         promise: Promise,
     ) -> None:
         super().__init__(f"sidecar{number}", world, scenario, clocks)
+        self.is_old = number <= scenario.old_sidecars
         self.seen = Seen()
         self._key = builders.instance_key(number)
         self.instance = report.instance_name("model", self._key.key_id)
@@ -87,7 +87,8 @@ class SimulatedSidecar(Machine):
         self._setting = config
         self._truth = truth
         self._wake = 0
-        self._owed: dict[PeerId, int] = {}
+        self._drawn = b""  # the latest nonce
+        self._owed: dict[PeerId, ev.ReadPeer] = {}
         self._glances: set[PeerId] = set()
         self._gate = Gate()
         self._follower: Follower
@@ -97,6 +98,11 @@ class SimulatedSidecar(Machine):
     def documents(self):
         """The trust document and the epoch whose dates the sidecar reports."""
         return self._follower.documents
+
+    @property
+    def snapshot(self) -> Snapshot:
+        """The snapshot of its gate."""
+        return self._gate.snapshot
 
     # -- life ------------------------------------------------------------------------------------
 
@@ -133,9 +139,11 @@ class SimulatedSidecar(Machine):
         process, key = self.seen.process, self._key
 
         def seal(kind: str, payload: bytes) -> bytes:
-            made = Made(process, self.instance, self._world.now_ns, self.clocks.now())
-            self._truth.reports[canonical.digest(payload)] = made
-            return sign(kind, payload, key)
+            raw = sign(kind, payload, key)
+            if kind == report.PAYLOAD_TYPE:
+                made = Made(process, self.instance, self._world.now_ns, self.clocks.now())
+                self._truth.report_signed(payload, raw, self._drawn, made)
+            return raw
 
         boot_id = self._world.rng.randbytes(16).hex()
         identity = Identity(
@@ -145,7 +153,13 @@ class SimulatedSidecar(Machine):
         return replace(config, identity=identity)
 
     def _nonce(self) -> bytes:
-        return self._world.rng.randbytes(32) if self._scenario.reports else b""
+        if not self._scenario.reports:
+            return b""
+        nonce = self._world.rng.randbytes(32)
+        self._drawn = nonce[:NONCE_BYTES]
+        drawn = Made(self.seen.process, self.instance, self._world.now_ns, self.clocks.now())
+        self._truth.nonces[self._drawn] = drawn
+        return nonce
 
     def _due(self) -> ev.RoundDue:
         return ev.RoundDue(self._world.rng.random(), self._nonce())
@@ -199,34 +213,15 @@ class SimulatedSidecar(Machine):
         half_ns = self._scenario.skew_ms * NS_PER_MS // 2
         self.clocks.set_wall(self._world.rng.randint(-half_ns, half_ns))
 
-    def misset_clock(self) -> None:
-        """Set the wall clock to a wrong time, and correct it after a while."""
-        rng, ttl_ns = self._world.rng, self._scenario.ttl_ms * NS_PER_MS
-        self.clocks.set_wall(int(rng.uniform(-3, 3) * ttl_ns))
-        self._say(f"has a wrong wall clock: {self.clocks.now().wall}")
-        self._world.after(int(rng.uniform(0.1, 3) * ttl_ns), self.clocks.put_right)
-
-    def creep_back(self) -> None:
-        """Set the wall clock back repeatedly, by less than a clock step."""
-        rng, scenario = self._world.rng, self._scenario
-        steps = rng.randint(2, 3 * scenario.ttl_ms // CREEP_MS)
-        self._say(f"its wall clock creeps back {steps} times")
-
-        def creep(left: int) -> None:
-            if left == 0 or not self.faulty:
-                self.clocks.put_right()
-                return
-            self.clocks.set_wall(self.clocks.offset_ns - CREEP_MS * NS_PER_MS)
-            self._world.after(fresh.TICK_MS * NS_PER_MS, lambda: creep(left - 1))
-
-        creep(steps)
-
     # -- the driver ------------------------------------------------------------------------------
 
     def _feed(self, event: ev.Event) -> None:
+        self._carry_out(self._handle(event), self._execute, self._check)
+
+    def _handle(self, event: ev.Event) -> list[ev.Command]:
         now = self.clocks.now()
         self._handled = Sent(now, self._world.now_ns, self.clocks.right)
-        self._carry_out(self._follower.handle(event, now), self._execute, self._check)
+        return self._follower.handle(event, now)
 
     def _execute(self, command: ev.Command) -> None:
         match command:
@@ -269,29 +264,39 @@ class SimulatedSidecar(Machine):
             self._glance(want)
             return
         self.seen.sent.setdefault(want.round, self._handled)
-        self._owed[want.peer] = want.round
+        self._owed[want.peer] = want
 
-        def answered(found: Found) -> None:
-            if self._owed.get(want.peer) == want.round:
-                del self._owed[want.peer]
-                self.seen.shown(self._truth, want.round, want.peer, found, self._is_live)
-            self._feed(ev.PeerReplied(want.peer, want.round, found))
+        def answered(reply: ev.PeerReplied) -> None:
+            if self._owed.get(want.peer) is not want:
+                # The real client never delivers a late reply. The follower is tested with one
+                # where it can tell, which is after the round.
+                if want.round != max(self.seen.sent):
+                    self._feed(reply)
+                return
+            del self._owed[want.peer]
+            commands = self._handle(replace(reply, writes_denied=False) if self.is_old else reply)
+            if any(isinstance(item, ev.ReadPeer) and item.hashes for item in commands):
+                # The peer is asked again, and only the orders of this reply count.
+                self.seen.ordered(self._truth, reply.values.get(self._truth.halts_key, ()))
+            else:
+                self.seen.shown(self._truth, want.round, want.peer, reply.values, self._is_live)
+            self._carry_out(commands, self._execute, self._check)
 
         def failed(kind: str) -> None:
-            if self._owed.get(want.peer) == want.round:
+            if self._owed.get(want.peer) is want:
                 del self._owed[want.peer]
-            self._feed(ev.PeerFailed(want.peer, want.round, kind))
+                self._feed(ev.PeerFailed(want.peer, want.round, kind))
 
         self._network.read(self.name, want, self._alive(answered), self._alive(failed))
 
     def _glance(self, want: ev.ReadPeer) -> None:
         self._glances.add(want.peer)
 
-        def answered(found: Found) -> None:
+        def answered(reply: ev.PeerReplied) -> None:
             if want.peer in self._glances:
                 self._glances.discard(want.peer)
-                self.seen.ordered(self._truth, found.get(self._truth.halts_key, ()))
-            self._feed(ev.PeerReplied(want.peer, GLANCE, found))
+                self.seen.ordered(self._truth, reply.values.get(self._truth.halts_key, ()))
+            self._feed(reply)
 
         def failed(kind: str) -> None:
             self._glances.discard(want.peer)

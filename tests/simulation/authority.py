@@ -1,6 +1,6 @@
 """Simulate an authority with the real `Issuer`, a real key and its own disk."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from random import Random
 
@@ -10,30 +10,35 @@ from sidecar.core.instant import NS_PER_MS
 from sidecar.core.issuer import state
 from sidecar.core.issuer.beat_builder import IssuerConfig as IssuerSetting
 from sidecar.core.issuer.events import (
+    AskPeer,
     BeatDue,
     BeatEnded,
     Command,
     Event,
+    PeerAnswered,
     PeerWrote,
-    Record,
     Sign,
     Signed,
     Tell,
     WritePeer,
 )
+from sidecar.core.issuer.fleet import Fleet, Member
 from sidecar.core.issuer.issuer import Issuer
 from sidecar.core.issuer.standby.claim_exchange import Process
 from sidecar.core.issuer.standby.election import SKIP_MAX
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects import beat, report
+from sidecar.core.objects import beat, fleet_leaves, report
 from sidecar.core.objects.trust import Role
+from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.simulation import checkers
 from tests.simulation.clocks import TRUE_EPOCH_NS, WILD_NS, NodeClocks
 from tests.simulation.machine import Machine
-from tests.simulation.peers import PROOF, Found, Network, SimulatedPeer
+from tests.simulation.network import Network
+from tests.simulation.peers import PROOF, SimulatedPeer
+from tests.simulation.pods import commands
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
@@ -58,7 +63,10 @@ class SimulatedAuthority(Machine):
         name = f"authority{number}.{standby}" if standby else f"authority{number}"
         super().__init__(name, world, scenario, clocks)
         self.number = number
+        self.is_old = number <= scenario.old_authorities and not standby
         self.stopped = False
+        self.signed_ns: list[int] = []  # when this process signed its beats
+        self.beat_built: Callable[[SimulatedAuthority], None] = lambda _: None
         self._signer = builders.signer(Role.BEAT, number)
         self._pinned = truth.trust
         self._network = network
@@ -96,7 +104,8 @@ class SimulatedAuthority(Machine):
             self._say(f"cannot start: {error}")
             self._world.after(self._scenario.interval_ms * NS_PER_MS, self._restart)
             return
-        self.up = True
+        self.up, self.signed_ns = True, []
+        self.fleet._instances_max = self._scenario.instances_max
         self._say(f"starts under trust {trust.version}")
         self._feed(BeatDue())
 
@@ -114,6 +123,16 @@ class SimulatedAuthority(Machine):
     def key_id(self) -> str:
         """ID of the key that it signs with."""
         return self._signer.key_id
+
+    @property
+    def fleet(self) -> Fleet:
+        """The instances that it knows."""
+        return self._issuer.fleet
+
+    @property
+    def covered(self) -> Sequence[Member]:
+        """The instances in the tree of its latest beat."""
+        return self._issuer.covered
 
     def hand(self, signer: FileSigner) -> None:
         """Restart it with another key and the newest trust document."""
@@ -164,15 +183,17 @@ class SimulatedAuthority(Machine):
         self._restart()
 
     def _feed(self, event: Event) -> None:
-        key, commands = self._truth.halts_key, self._issuer.handle(event, self.clocks.now())
-        if any(isinstance(item, events.ReadPeer) and key in item.hashes for item in commands):
+        key, asked = self._truth.halts_key, self._issuer.handle(event, self.clocks.now())
+        if any(isinstance(item, events.ReadPeer) and key in item.hashes for item in asked):
             self._looked_ns = self._world.now_ns
-        self._carry_out(commands, self._execute)
+        self._carry_out(asked, self._execute)
 
     def _execute(self, command: Command) -> None:
         match command:
             case events.ReadPeer():
                 self._read(command)
+            case AskPeer():
+                self._ask(command)
             case WritePeer():
                 self._write(command)
             case Sign():
@@ -186,8 +207,11 @@ class SimulatedAuthority(Machine):
                     delay_ms * NS_PER_MS,
                     lambda: self._feed(BeatDue()) if this == self._wake else None,
                 )
-            case Record():  # pragma: no cover - none of these keeps a log
-                raise AssertionError(command)
+            case _:
+                self._note(command)
+
+    def _note(self, command: Command) -> None:
+        match command:
             case Tell():
                 over = " (over)" if command.over else ""
                 self._world.say(self.name, f"{command.condition.value}: {command.detail}{over}")
@@ -198,16 +222,25 @@ class SimulatedAuthority(Machine):
                     self.name,
                     f"beat {command.seq} for epoch {command.epoch_seq}, {command.acks} acks",
                 )
+            case _:  # none of these authorities keeps a log
+                raise AssertionError(command)
 
     def _read(self, want: events.ReadPeer) -> None:
-        def answered(found: Found) -> None:
-            self._feed(events.PeerReplied(want.peer, want.round, found))
-
         self._network.read(
             self.name,
             want,
-            self._alive(answered),
+            self._alive(self._feed),
             self._alive(self._failure(want.peer, want.round)),
+        )
+
+    def _ask(self, want: AskPeer) -> None:
+        def answered(replies: list[BatchReply]) -> None:
+            limited = [commands.limited(reply, want.value_max_bytes) for reply in replies]
+            self._feed(PeerAnswered(want.peer, want.round, limited))
+
+        failed = self._failure(want.peer, want.round)
+        self._network.run(
+            self.name, want.peer, want.commands, self._alive(answered), self._alive(failed)
         )
 
     def _write(self, want: WritePeer) -> None:
@@ -219,8 +252,9 @@ class SimulatedAuthority(Machine):
                     self._truth.proofs[raw] = (proof.beat, proof.report)
 
         def change(peer: SimulatedPeer) -> None:
-            for command in want.commands:
-                peer.run(command)
+            user = self._network.user(self.name, peer.name)
+            for line in want.commands:
+                commands.expect_accepted(peer, user, line, self.name)
 
         wrote = self._alive(self._feed)
         self._network.write(
@@ -238,13 +272,28 @@ class SimulatedAuthority(Machine):
         body = canonical.load(command.payload, beat.BeatBody, beat.MAX_BYTES)
         checkers.check_signing(self._truth, self.name, body, self._stored())
         checkers.a6_processes_share_no_number(self._truth, self._scenario, self.name, body)
-        covered = [member.report.sha256 for member in self._issuer.covered]
-        checkers.a5_the_root_covers_its_members(body, covered)
+        covered = self._leaves(body)
+        self.signed_ns.append(self._world.now_ns)
+        self.beat_built(self)
         raw = sign(command.payload_type, command.payload, self._signer)
         # It vouches for what it saw, as of when it looked: however late it comes to its signature.
         dated_ns = self._misdated_ns(body)
         self._truth.beat_signed(raw, self._looked_ns, dated_ns=dated_ns, covers=covered)
         self._later(SIGN_NS, lambda: self._feed(Signed(raw)))
+
+    def _leaves(self, body: beat.BeatBody) -> list[str]:
+        """Return the names of the leaves of a beat, and record which block holds which."""
+        tree, truth = self._issuer.tree, self._truth
+        assert tree is not None, "built with the beat"
+        parts = [(one.report.sha256, tree.nonces.get(one.key_id, b"")) for one in tree.members]
+        checkers.a5_the_root_covers_its_members(body, parts)
+        leaves = [truth.nonce_leaf(sha256, nonce) if nonce else sha256 for sha256, nonce in parts]
+        for number, block in enumerate(tree.blocks()):
+            indexes = [
+                at for at in range(len(tree.nonces)) if fleet_leaves.block_number(at) == number
+            ]
+            truth.blocks[block] = (body.fleet.root, {at: leaves[at] for at in indexes})
+        return leaves
 
     def _misdated_ns(self, body: beat.BeatBody) -> int:
         """Return the future date of a beat from a wrong clock, or 0.

@@ -1,8 +1,8 @@
 """Check the invariants: one function for each, called after every event of a sidecar.
 
 I and S concern one sidecar, R6 is rule 6 of the follower, A concerns an authority before it signs,
-and L the recovery at the end. N, W and I20 are in `fresh.py`, T is in `succession.py`. Invariants
-of sockets, files and processes are tested elsewhere:
+and L the recovery at the end. N, W and I20 are in `fresh.py`, T is in `succession.py`, and F, O
+and P are in `pods/isolation.py`. Invariants of sockets, files and processes are tested elsewhere:
 
 I1 I2 I3 I4 I5 S1 S4 S5 S8 S9 L1   here; S2 is I2 with I5, S3 is I3
 I6  a record names the lease       tests/audit/write/test_recorder.py
@@ -39,7 +39,7 @@ from sidecar.core.instant import NS_PER_MS
 from sidecar.core.issuer import state as issued
 from sidecar.core.lease.lease import Lease
 from sidecar.core.log import merkle
-from sidecar.core.objects import beat, halt, report
+from sidecar.core.objects import beat, fleet_leaves, halt, report
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import ProtocolError, Reason
@@ -330,9 +330,12 @@ def a6_processes_share_no_number(
         violated("A6", f"{name} signs number {body.seq}, which {other} has signed")
 
 
-def a5_the_root_covers_its_members(body: beat.BeatBody, covered: list[str]) -> None:
-    """A5: the summary of the fleet in a beat belongs to the covered reports."""
-    tree = merkle.levels([report.leaf_hash(sha256) for sha256 in covered])
+def a5_the_root_covers_its_members(body: beat.BeatBody, covered: list[tuple[str, bytes]]) -> None:
+    """A5: the summary of the fleet in a beat belongs to the covered reports and their nonces."""
+    leaves = [
+        fleet_leaves.leaf_hash(*one) if one[1] else report.leaf_hash(one[0]) for one in covered
+    ]
+    tree = merkle.levels(leaves)
     root = tree[-1][0] if covered else merkle.EMPTY_ROOT
     if (body.fleet.size, body.fleet.root) != (len(covered), root.hex()):
         violated("A5", f"{body.issuer[:16]} signs a root that is not over its reports")

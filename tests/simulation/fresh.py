@@ -1,7 +1,8 @@
 """Check the invariants of nonces, clock steps and partial halts.
 
 N1: the deadlines of a lease by nonce hold in true time, whatever the wall clocks show. N2: its
-report is real. I20: a clock step ends the leases that depend on the clock. W: a partial halt denies
+report is real. N3: it counts from a nonce that was drawn before its beat was issued.
+I20: a clock step ends the leases that depend on the clock. W: a partial halt denies
 the matching requests and no others.
 """
 
@@ -27,6 +28,17 @@ def n2_a_report_of_ours_is_behind_it(look: Look, lease: Lease) -> None:
     if made is None:
         violated("N2", f"{look.name} leans on a beat that covers no report of this process")
     n1_deadlines_hold_in_true_time(look, lease, made)
+    n3_it_counts_from_the_covered_nonce(look, lease, made)
+
+
+def n3_it_counts_from_the_covered_nonce(look: Look, lease: Lease, made: Made) -> None:
+    """N3: the lease ends at most a ttl after the nonce was drawn that its beat covers.
+
+    The sidecar's own boot clock measures both, so this holds whatever has happened to its clocks.
+    """
+    over_ms = (lease.deadline - made.now.boot) / NS_PER_MS - look.scenario.ttl_ms
+    if over_ms > 0:
+        violated("N3", f"{look.name} counts its lease from {over_ms:.6f} ms after its nonce")
 
 
 def n1_deadlines_hold_in_true_time(look: Look, lease: Lease, made: Made) -> None:

@@ -69,9 +69,9 @@ class Look:
         return (self.clocks.right and settled) or self.scenario.freshness == "nonce"
 
     def report_behind(self, lease: Lease) -> Made | None:
-        """The report of this process that the beat of the lease covers, or None."""
+        """The report or nonce of this process that the beat of the lease covers, or None."""
         signed = self.truth.beats[lease.beat.sha256]
-        made = [self.truth.reports[item] for item in signed.covers if item in self.truth.reports]
+        made = [self.truth.leaves[item] for item in signed.covers if item in self.truth.leaves]
         ours = [
             item
             for item in made

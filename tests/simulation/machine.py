@@ -14,11 +14,13 @@ from typing import TypeVar
 
 from sidecar.core.follower import events as ev
 from sidecar.core.instant import NS_PER_MS
+from tests.simulation import fresh
 from tests.simulation.clocks import NodeClocks
 from tests.simulation.scenario import Scenario
 from tests.simulation.world import World
 
 HISTORY = 4  # files kept from before, for who restores an old one
+CREEP_MS = fresh.STEP_MS // 2  # from one tick to the next: no step that a sidecar would notice
 
 T = TypeVar("T")
 Action = Callable[[], None]
@@ -33,6 +35,7 @@ class Machine:
         clocks: Its clocks.
         disk: The one file that it keeps, None while there is none.
         torn: Whether that file is neither what was there before nor what was to be.
+        is_old: Whether the process behaves as version 0.1.0.
         up: Whether the process runs (perhaps paused).
         faulty: Whether stores may fail.
         troubled_ns: True time at which it last died, was paused, began anew or failed to store.
@@ -43,6 +46,7 @@ class Machine:
         self.clocks = clocks
         self.disk: bytes | None = None
         self.torn = False
+        self.is_old = False
         self.up = False
         self.faulty = True
         self.troubled_ns = 0
@@ -57,6 +61,11 @@ class Machine:
         self._history: list[bytes] = []
 
     # -- the process -----------------------------------------------------------------------------
+
+    @property
+    def is_paused(self) -> bool:
+        """Whether the process is paused or its machine is stopped."""
+        return bool(self._paused)
 
     def die(self) -> None:
         """Kill the process. A write in progress may be lost, complete or partial."""
@@ -173,6 +182,30 @@ class Machine:
             execute(command)
         if then is not None:
             then()
+
+    # -- the wall clock ----------------------------------------------------------------------------
+
+    def misset_clock(self) -> None:
+        """Set the wall clock to a wrong time, and correct it after a while."""
+        rng, ttl_ns = self._world.rng, self._scenario.ttl_ms * NS_PER_MS
+        self.clocks.set_wall(int(rng.uniform(-3, 3) * ttl_ns))
+        self._say(f"has a wrong wall clock: {self.clocks.now().wall}")
+        self._world.after(int(rng.uniform(0.1, 3) * ttl_ns), self.clocks.put_right)
+
+    def creep_back(self) -> None:
+        """Set the wall clock back repeatedly, by less than a clock step."""
+        rng, scenario = self._world.rng, self._scenario
+        steps = rng.randint(2, 3 * scenario.ttl_ms // CREEP_MS)
+        self._say(f"its wall clock creeps back {steps} times")
+
+        def creep(left: int) -> None:
+            if left == 0 or not self.faulty:
+                self.clocks.put_right()
+                return
+            self.clocks.set_wall(self.clocks.offset_ns - CREEP_MS * NS_PER_MS)
+            self._world.after(fresh.TICK_MS * NS_PER_MS, lambda: creep(left - 1))
+
+        creep(steps)
 
     # -- the disk --------------------------------------------------------------------------------
 

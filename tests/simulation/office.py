@@ -12,7 +12,7 @@ import msgspec
 
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import NS_PER_MS, WallMs
-from sidecar.core.objects import beat, epoch, halt, report, trust
+from sidecar.core.objects import beat, epoch, fleet_leaves, halt, report, trust
 from sidecar.core.objects.epoch import Activation, Epoch, Scope, Telemetry
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.halt import Scope as Stops
@@ -22,12 +22,14 @@ from sidecar.core.rules import policy
 from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.simulation.clocks import TRUE_EPOCH_NS
-from tests.simulation.peers import Library, Network, SimulatedPeer
+from tests.simulation.network import Network
+from tests.simulation.peers import Library, SimulatedPeer
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 
 REVOKED_NUMBER = 3  # beat key 3 is in the trust document, and revoked by it
+HOSTILE_NUMBER = 50  # of the instance key of the hostile pod
 MODELS, TENANTS = ("small", "large"), ("red", "blue")
 ROUTES = builders.routes_bytes(
     routes=[
@@ -224,15 +226,23 @@ def next_epoch(
         not_before=0,
         not_after=builders.NOW + 300 * builders.DAY_MS,
         activation=Activation(mode="immediate" if immediate else "lease", supersedes=True),
-        telemetry=Telemetry(max_unacked_ms=scenario.unacked_ms, max_diverged=None),
+        telemetry=Telemetry(
+            max_unacked_ms=scenario.unacked_ms, max_diverged=_max_diverged(scenario)
+        ),
         scope=Scope(services=(), regions=(), tenants=(), instances=_roster(scenario)),
     )
     signers = keys or truth.held[Role.EPOCH][:2]
     return sign(epoch.PAYLOAD_TYPE, epoch.encode_statement(said), *signers), blob, rule
 
 
+def _max_diverged(scenario: Scenario) -> int | None:
+    """Return a limit that the hostile pod could exceed if the instances that it invents counted."""
+    return 1 if scenario.hostile_every_ms and not scenario.roster else None
+
+
 def _roster(scenario: Scenario) -> tuple[str, ...]:
-    numbers = range(1, scenario.sidecars + 1) if scenario.roster else ()
+    hostile = (HOSTILE_NUMBER,) if scenario.hostile_every_ms else ()
+    numbers = (*range(1, scenario.sidecars + 1), *hostile) if scenario.roster else ()
     return tuple(sorted(builders.instance_key(number).key_id for number in numbers))
 
 
@@ -301,6 +311,12 @@ class Attacker:
                 key = redis_keys.proofs_key(self._truth.trust.domain, issuer)
                 field = redis_keys.field_name(key, made.instance)
                 self._library.forge(field, canonical.dump(said))
+            leaves = [
+                fleet_leaves.leaf_hash(sha256, self._truth.nonce_of[sha256])
+                for sha256, _ in latest.values()
+            ]
+            key = redis_keys.leaves_key(self._truth.trust.domain, issuer)
+            self._library.forge(redis_keys.field_name(key, "0"), b"".join(leaves))
 
     def _trust(self) -> None:
         """Forge the next trust document with too few root keys and with former ones."""

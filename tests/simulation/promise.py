@@ -10,19 +10,28 @@ The conditions are:
   step.
 * No halt was in force, no immediate epoch and no trust document were published, and the attacker
   used neither a stolen beat key nor enough stolen epoch keys.
+* If the sidecar needs its reports to be read, accounts and versions permit that, and the fleet has
+  a place for it.
 
-Each set of runs prints the number of false denials. Without faults it must be 0.
+Each set of runs prints the number of false denials. Without faults it must be 0. With a hostile
+pod, the first one is a violation (P3).
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import TYPE_CHECKING
 
 from sidecar.core.instant import NS_PER_MS
+from sidecar.core.lease.quorum import PeerId
 from tests.simulation.authority import SimulatedAuthority
+from tests.simulation.look import violated
 from tests.simulation.machine import Machine
-from tests.simulation.peers import Network
+from tests.simulation.network import Network
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
+
+if TYPE_CHECKING:
+    from tests.simulation.pods.rollout import Rollout
 
 
 class Promise:
@@ -36,6 +45,9 @@ class Promise:
         authorities: One of them is enough.
 
     Attributes:
+        rollout: Who uses which account; set once the sidecars exist.
+        crowded_ns: Sidecar -> true time at which an authority last named it as surplus.
+        long_ns: For how long the conditions must have been met.
         promised: Requests that had to be permitted.
         broken: Those of them that were denied.
     """
@@ -53,50 +65,93 @@ class Promise:
         self._scenario = scenario
         self._truth = truth
         self._authorities = authorities
-        self._long_ns = 2 * scenario.ttl_ms * NS_PER_MS
+        self._needs_reports = scenario.freshness != "clock" or bool(scenario.unacked_ms)
+        self.rollout: Rollout
+        self.crowded_ns: dict[str, int] = {}
+        self.long_ns = 2 * scenario.ttl_ms * NS_PER_MS
         self.promised = 0
         self.broken = 0
 
     def asked(self, sidecar: Machine, *, permitted: bool) -> None:
         """Count the decision on a request."""
-        if self._long_ago(0) and self._in_force(sidecar):
+        if self._is_past(0, self.long_ns) and self._in_force(sidecar):
             self.promised += 1
             if not permitted:
                 self.broken += 1
                 self._world.say("promise", f"{sidecar.name} denies without cause")
+                if self._scenario.hostile_every_ms:
+                    violated("P3", f"{sidecar.name} denies, and only a hostile pod is at work")
+
+    def can_be_served(self, sidecar: Machine) -> bool:
+        """Return whether accounts, versions and the limit of the fleet permit a lease at all."""
+        issuers = {authority.number for authority in self._authorities}
+        for authority in self._authorities:  # any process with a key may be the one that signs
+            peers = (peer for peer in self._network.peers if self._serves(sidecar, authority, peer))
+            if not self._is_quorum(peers):
+                issuers.discard(authority.number)
+        return len(issuers) >= self._scenario.beat_threshold and self._has_a_place(sidecar)
+
+    def is_heard(self, sidecar: Machine, authority: Machine, for_ns: int) -> bool:
+        """Return whether an authority could read a sidecar's reports on a quorum for some time."""
+        peers = self._shared_peers(sidecar, authority, for_ns)
+        return (
+            self._sound(sidecar, for_ns)
+            and self._sound(authority, for_ns)
+            and self._is_quorum(p for p in peers if self.rollout.delivers(sidecar, authority, p))
+        )
+
+    def reaches(self, sidecar: Machine, peers: Iterable[PeerId], for_ns: int) -> bool:
+        """Return whether a sidecar has run and could read one of these peers for some time."""
+        reached = self._shared_peers(sidecar, sidecar, for_ns)
+        return self._sound(sidecar, for_ns) and any(peer in reached for peer in peers)
 
     def _in_force(self, sidecar: Machine) -> bool:
-        truth = self._truth
+        truth, long_ns = self._truth, self.long_ns
         attacked = truth.stolen or truth.forked
-        if truth.halts.active or attacked or not self._long_ago(truth.troubled_ns):
+        if truth.halts.active or attacked or not self._is_past(truth.troubled_ns, long_ns):
             return False
         good = {
             authority.number
             for authority in self._authorities
-            if self._sound(authority) and self._share_a_quorum(sidecar, authority)
+            if self._sound(authority, long_ns)
+            and self._is_quorum(
+                peer
+                for peer in self._shared_peers(sidecar, authority, long_ns)
+                if self._serves(sidecar, authority, peer)
+            )
         }
-        return self._sound(sidecar) and len(good) >= self._scenario.beat_threshold
+        has_issuers = len(good) >= self._scenario.beat_threshold
+        return has_issuers and self._sound(sidecar, long_ns) and self.can_be_served(sidecar)
 
-    def _sound(self, machine: Machine) -> bool:
+    def _has_a_place(self, sidecar: Machine) -> bool:
+        crowded_ns = self.crowded_ns.get(sidecar.name, -1)
+        return not self._needs_reports or self._is_past(crowded_ns, self.long_ns)
+
+    def _serves(self, sidecar: Machine, authority: Machine, peer: PeerId) -> bool:
+        return not self._needs_reports or self.rollout.delivers(sidecar, authority, peer)
+
+    def _sound(self, machine: Machine, for_ns: int) -> bool:
         clocks = machine.clocks
         last_ns = max(
             machine.troubled_ns, clocks.stood_still_ns, clocks.wrong_ns, clocks.stepped_ns
         )
-        return machine.up and clocks.right and self._long_ago(last_ns)
+        runs = machine.up and not machine.is_paused
+        return runs and clocks.right and self._is_past(last_ns, for_ns)
 
-    def _share_a_quorum(self, one: Machine, other: Machine) -> bool:
-        network, quorum = self._network, self._truth.trust.body.quorum
-        good = sum(
-            not peer.lie
-            and not peer.raided
-            and self._long_ago(peer.troubled_ns)
-            and all(
-                self._long_ago(network.troubled_ns.get((machine.name, peer.name), -self._long_ns))
-                for machine in (one, other)
-            )
-            for peer in network.peers.values()
-        )
-        return good >= max(quorum.r, quorum.w)
+    def _shared_peers(self, one: Machine, other: Machine, for_ns: int) -> list[PeerId]:
+        troubled_ns = self._network.troubled_ns
+        return [
+            peer.name
+            for peer in self._network.peers.values()
+            if not (peer.lie or peer.raided or peer.misleads)
+            and self._is_past(peer.troubled_ns, for_ns)
+            and self._is_past(troubled_ns.get((one.name, peer.name), -1), for_ns)
+            and self._is_past(troubled_ns.get((other.name, peer.name), -1), for_ns)
+        ]
 
-    def _long_ago(self, when_ns: int) -> bool:
-        return when_ns < 0 or self._world.now_ns - when_ns > self._long_ns
+    def _is_quorum(self, peers: Iterable[PeerId]) -> bool:
+        quorum = self._truth.trust.body.quorum
+        return len(list(peers)) >= max(quorum.r, quorum.w)
+
+    def _is_past(self, when_ns: int, by_ns: int) -> bool:
+        return when_ns < 0 or self._world.now_ns - when_ns > by_ns

@@ -20,8 +20,12 @@ from tests.simulation.ceremony import Root
 from tests.simulation.clocks import WILD_NS, NodeClocks
 from tests.simulation.look import ViolationError
 from tests.simulation.machine import Machine
+from tests.simulation.network import Network
 from tests.simulation.office import Attacker, Office, make_trust
-from tests.simulation.peers import Library, Network, SimulatedPeer
+from tests.simulation.peers import Library, SimulatedPeer
+from tests.simulation.pods.hostile import HostilePod
+from tests.simulation.pods.isolation import Isolation
+from tests.simulation.pods.rollout import Rollout
 from tests.simulation.promise import Promise
 from tests.simulation.scenario import Scenario, draw
 from tests.simulation.thief import Thief
@@ -131,7 +135,7 @@ class Stage:
         library = Library()
         self._world = world
         self._scenario = scenario
-        self._peers = tuple(SimulatedPeer(name, library) for name in names)
+        self._peers = tuple(SimulatedPeer(name, library, world) for name in names)
         self._network = Network(world, scenario, self._peers)
         self._truth = Truth(make_trust(scenario))
         self.office = Office(world, self._network, scenario, self._truth)
@@ -172,9 +176,21 @@ class Stage:
             )
             for number in range(1, scenario.sidecars + 1)
         ]
+        self._watch_pods()
 
+    def _watch_pods(self) -> None:
+        world, scenario, truth = self._world, self._scenario, self._truth
+        self._rollout = Rollout(world, self._network, scenario, self.sidecars, self._authorities)
+        self._hostile = HostilePod(world, scenario, truth, self._peers)
+        self.promise.rollout = self._rollout
+        isolation = Isolation(
+            world, scenario, truth, promise=self.promise, sidecars=self.sidecars,
+            hostile=self._hostile,
+        )  # fmt: skip
+        for authority in self._authorities:
+            authority.beat_built = isolation.beat_built
         for peer in self._peers:
-            peer.published = self._published
+            peer.published, peer.order_stored = self._published, isolation.order_stored
 
     def _published(self, peer: PeerId) -> None:
         if self._scenario.hint_rate:
@@ -201,11 +217,14 @@ class Stage:
         end_ns = faults_ns + scenario.calm_ms * NS_PER_MS
         for sidecar in self.sidecars:
             world.every(scenario.ttl_ms / 30, end_ns, sidecar.ask)
+        if scenario.hostile_every_ms:  # the others have to recover while it goes on
+            world.every(scenario.hostile_every_ms, end_ns, self._hostile.strike)
         world.run(faults_ns)
         self._calm_down()
         world.run(end_ns)
         for sidecar in self.sidecars:
-            sidecar.check_recovered()
+            if self.promise.can_be_served(sidecar):
+                sidecar.check_recovered()
 
     def _clocks(self) -> NodeClocks:
         rng, scenario = self._world.rng, self._scenario
@@ -249,6 +268,8 @@ class Stage:
             (scenario.creep_every_ms, lambda: rng.choice(self.sidecars).creep_back()),
             (scenario.drop_every_ms, self._drop),
             (scenario.unnamed_every_ms, self._hide_a_name),
+            (scenario.accounts == "moving" and scenario.move_every_ms, self._rollout.move),
+            (scenario.evict_every_ms, lambda: rng.choice(self._peers).evict()),
         ):
             if mean_ms:
                 world.every(mean_ms, until_ns, fault)
@@ -353,6 +374,8 @@ class Stage:
             machine.faulty = False
             machine.clocks.put_right()
         self._network.cut.clear()
+        self._rollout.mend_logins()
+        self._hostile.uses_shared_account = False
         for peer in self._peers:
             peer.lie, peer.raided = "", False
             peer.troubled_ns = self._world.now_ns

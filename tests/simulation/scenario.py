@@ -17,6 +17,8 @@ LIES = ("replay", "garbage", "mixed", "forge", "mute", "withhold", "cover")
 THIEVES = ("beat", "halt", "epoch", "epoch+beat", "epochs")
 FRESHNESS: tuple[Freshness, ...] = ("clock", "nonce", "both")
 ROTATED = ("beat", "epoch", "root", "halt", "any")
+ACCOUNTS = ("none", "first", "shared", "both", "service", "moving")
+HOSTILE = ("junk", "large", "invented", "replay", "false", "mixed")
 CUTS = ("one", "minority", "majority", "authority", "all")
 
 
@@ -93,6 +95,17 @@ class Scenario:
     unnamed_every_ms: int
     standbys: int  # further processes with the key of the first authority
     equal_skips: bool  # whether only their claims keep their numbers apart, and not chance
+    # accounts, versions and a hostile pod; see `pods/rollout.py` and `pods/hostile.py`
+    accounts: str
+    move_every_ms: int
+    evict_every_ms: int
+    old_sidecars: int  # so many of them behave as version 0.1.0
+    old_authorities: int
+    hostile: str
+    hostile_every_ms: int
+    hostile_neighbour: bool  # whether it belongs to the service of the other pods
+    accomplice: bool
+    instances_max: int  # that an authority holds; 0 for the real limit
 
     def options(self) -> dict[str, Any]:
         """Return all options without the seed."""
@@ -102,6 +115,13 @@ class Scenario:
         """Return one line for each option."""
         return [f"{item.name:<24} {getattr(self, item.name)}" for item in fields(self)]
 
+
+# A fleet of one version without accounts. With these options a seed is drawn as it was before them.
+PLAIN: dict[str, Any] = {
+    "accounts": "none", "move_every_ms": 0, "evict_every_ms": 0, "old_sidecars": 0,
+    "old_authorities": 0, "hostile": "mixed", "hostile_every_ms": 0, "hostile_neighbour": False,
+    "accomplice": False, "instances_max": 0,
+}  # fmt: skip
 
 # A small world in which nothing goes wrong: what planted bugs and shrunken failures start from.
 CALM: dict[str, Any] = {
@@ -118,7 +138,7 @@ CALM: dict[str, Any] = {
     "freshness": "clock", "reports": True, "beat_threshold": 1, "unacked_ms": 0, "roster": False,
     "hint_rate": 0.0, "wild_clocks": False, "scoped_rate": 0.0, "rotate_every_ms": 0,
     "rotated": "any", "revoke_rate": 0.0, "lied_every_ms": 0, "creep_every_ms": 0,
-    "drop_every_ms": 0, "unnamed_every_ms": 0, "standbys": 0, "equal_skips": False,
+    "drop_every_ms": 0, "unnamed_every_ms": 0, "standbys": 0, "equal_skips": False, **PLAIN,
 }  # fmt: skip
 
 
@@ -226,6 +246,7 @@ def draw(seed: int, rng: Random, **fixed: Any) -> Scenario:
         "raid_every_ms": sometimes(ttl_ms // 2, 0.25),
         "tamper_every_ms": sometimes(ttl_ms // 2, 0.25),
         **_later(seed, ttl_ms, freshness),
+        **_pods(seed, ttl_ms),
     }
     unknown = fixed.keys() - options.keys()
     assert not unknown, f"no such option: {sorted(unknown)}"
@@ -243,4 +264,22 @@ def _later(seed: int, ttl_ms: int, freshness: Freshness) -> dict[str, Any]:
         "unnamed_every_ms": 2 * ttl_ms if rng.random() < 0.3 else 0,
         "standbys": rng.choice((0, 0, 0, 0, 1, 2)),
         "equal_skips": False,
+    }
+
+
+def _pods(seed: int, ttl_ms: int) -> dict[str, Any]:
+    """Draw accounts, versions and the hostile pod, also separately."""
+    rng = Random(f"pods {seed}")
+    accounts = rng.choice((*ACCOUNTS, "service", "service", "moving"))
+    return {
+        "accounts": accounts,
+        "move_every_ms": ttl_ms // 3 if accounts == "moving" else 0,
+        "evict_every_ms": 3 * ttl_ms if rng.random() < 0.2 else 0,
+        "old_sidecars": rng.choice((0, 0, 0, 1, 2)),
+        "old_authorities": rng.choice((0, 0, 0, 0, 1)),
+        "hostile": rng.choice((*HOSTILE, "mixed")),
+        "hostile_every_ms": ttl_ms // rng.choice((2, 8)) if rng.random() < 0.5 else 0,
+        "hostile_neighbour": rng.random() < 0.6,
+        "accomplice": rng.random() < 0.5,
+        "instances_max": rng.choice((0, 8)),
     }

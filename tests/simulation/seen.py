@@ -12,7 +12,7 @@ from sidecar.core.objects import halt
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.core.peers import high_water_marks
+from sidecar.core.peers import high_water_marks, redis_keys
 from tests.simulation.peers import Found
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Made, Named, SignedBeat, Truth
@@ -175,6 +175,26 @@ class Seen:
             made = truth.reports.get(report_sha256)
             if beat_sha256 in here and made is not None and made.process == self.process:
                 self.proved[beat_sha256] = made
+        for key, values in found.items():
+            if values and values[0] in truth.blocks:
+                self._prove_by_block(truth, found, key, here)
+
+    def _prove_by_block(self, truth: Truth, found: Found, key: str, beats: set[str]) -> None:
+        root, leaves = truth.blocks[found[key][0]]
+        for index, leaf in leaves.items():
+            made = truth.leaves.get(leaf)
+            if made is None or made.process != self.process:
+                continue
+            for beat in (truth.beats[sha256].beat for sha256 in beats):
+                block = redis_keys.leaves_key(beat.body.domain, beat.issuer), str(index // 16)
+                place = redis_keys.index_key(beat.body.domain, beat.issuer), made.instance
+                is_found = found.get(redis_keys.field_name(*place)) == (b"%d" % index,)
+                if (
+                    is_found
+                    and key == redis_keys.field_name(*block)
+                    and beat.body.fleet.root == root
+                ):
+                    self.proved[beat.sha256] = made
 
     def ordered(self, truth: Truth, raws: tuple[bytes, ...]) -> None:
         """Record orders that the follower has read."""

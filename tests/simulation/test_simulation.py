@@ -23,7 +23,7 @@ from tests.simulation.actors import PERMIT
 from tests.simulation.links import Links
 from tests.simulation.planted import HOSTILE, PLANTED, Planted
 from tests.simulation.run import Outcome, run
-from tests.simulation.scenario import CALM, FRESHNESS, THIEVES
+from tests.simulation.scenario import CALM, FRESHNESS, PLAIN, THIEVES
 
 CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
@@ -40,13 +40,13 @@ def once(seed: int, **fixed: Any) -> Outcome:
 
 @pytest.mark.parametrize("seed", PINNED)
 def test_every_invariant_holds_on_a_pinned_seed(seed: int) -> None:
-    outcome = once(seed)
+    outcome = once(seed, **PLAIN)
     assert outcome.violation is None, command.report(outcome)
 
 
 def test_a_cleared_fork_does_not_keep_an_old_lease_alive() -> None:
     """While peers served a cleared conflict, an immediate epoch once ended no lease."""
-    outcome = run(1003, twin_every_ms=1500, crash_every_ms=2000)
+    outcome = run(1003, **PLAIN, twin_every_ms=1500, crash_every_ms=2000)
     assert outcome.violation is None, command.report(outcome)
 
 

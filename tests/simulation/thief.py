@@ -25,7 +25,7 @@ from sidecar.core.objects import beat, epoch, report, trust
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.report import Report
 from sidecar.core.objects.trust import Role
-from sidecar.core.peers import redis_keys
+from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import FileSigner, sign
 from tests import builders
@@ -222,9 +222,19 @@ class Thief:
         issuers = [redis_keys.proofs_key(domain, key) for key in self._truth.beat_keys.values()]
         for peer in self._peers[: self._scenario.raided]:
             peer.raided = True
-            for key in (redis_keys.reports_key(domain), *issuers):
+            for key in (redis_keys.reports_key(domain), *issuers, *self._pod_keys(peer)):
                 if rng.random() < 0.5:
                     peer.tamper(key, rng.choice((None, self._library.lie("mixed", key, rng))))
+
+    def _pod_keys(self, peer: SimulatedPeer) -> list[str]:
+        """Return the keys of pods on a peer, and the hashes in which pods look for their leaves."""
+        domain = self._truth.trust.domain
+        hashes = [
+            name(domain, issuer)
+            for issuer in self._truth.beat_keys.values()
+            for name in (redis_keys.leaves_key, redis_keys.index_key)
+        ]
+        return [*peer.keys(pod_keys.prefix(domain)), *filter(peer.fields, hashes)]
 
     def raid(self) -> None:
         """Write old or forged values to the peers that it controls, or delete values."""

@@ -37,7 +37,7 @@ class SignedBeat:
         dated_ns: The same, or the time to come that it is dated for: until then no clock can tell
             it from one that is signed later.
         own: Whether an authority signed it, and nobody else with its key.
-        covers: Digests of the reports under its fleet root.
+        covers: The leaves under its fleet root: digests of reports, or results of `nonce_leaf`.
     """
 
     beat: Beat
@@ -54,7 +54,7 @@ class SignedBeat:
 
 @dataclass(frozen=True, slots=True)
 class Made:
-    """When a report was made and by which process."""
+    """When a report was made or a nonce was drawn, and by which process."""
 
     process: tuple[str, int]
     instance: str
@@ -77,6 +77,11 @@ class Truth:
         by_sha: Digest -> any epoch with enough signatures, also a thief's.
         proofs: Bytes of a proof that an authority made -> digests of its beat and its report.
         reports: Digest of a report -> who made it when.
+        signed_reports: Instance -> digest and envelope of its first and its newest report.
+        nonce_of: Digest of a report -> the start of its nonce, which its entry repeats.
+        nonces: The start of a nonce -> who drew it when.
+        leaves: A leaf under a fleet root -> the report or nonce that it proves to be older.
+        blocks: Bytes of a leaf block that an authority made -> its root, and its leaves by index.
         halts: Every order.
         pinned: The largest set of them that a beat named.
         stolen: Whether somebody else has signed with a beat key.
@@ -111,6 +116,11 @@ class Truth:
         self.halts = self.pinned = NO_HALTS
         self.proofs: dict[bytes, tuple[str, str]] = {}
         self.reports: dict[str, Made] = {}
+        self.signed_reports: dict[str, list[tuple[str, bytes]]] = {}
+        self.nonce_of: dict[str, bytes] = {}
+        self.nonces: dict[bytes, Made] = {}
+        self.leaves: dict[str, Made] = {}
+        self.blocks: dict[bytes, tuple[str, dict[int, str]]] = {}
         self.numbers: set[tuple[str, int]] = set()  # issuer and number of each beat of its own
         self.stolen = self.forked = False
         self.troubled_ns = -1
@@ -160,6 +170,21 @@ class Truth:
         really_ns, dated_ns = vouched.get(made.issuer, (0, 0))
         vouched[made.issuer] = (max(really_ns, now_ns), max(dated_ns, signed.dated_ns))
         return signed
+
+    def report_signed(self, payload: bytes, raw: bytes, nonce: bytes, made: Made) -> None:
+        """Record the report of an honest sidecar."""
+        sha256 = canonical.digest(payload)
+        self.reports[sha256] = self.leaves[sha256] = made
+        self.nonce_of[sha256] = nonce
+        self.signed_reports.setdefault(made.instance, [(sha256, raw)])[1:] = [(sha256, raw)]
+
+    def nonce_leaf(self, report_sha256: str, nonce: bytes) -> str:
+        """Return the name of a nonce leaf. It proves something if one process made both parts."""
+        name = f"{report_sha256} {nonce.hex()}"
+        made, drawn = self.reports.get(report_sha256), self.nonces.get(nonce)
+        if made is not None and drawn is not None and made.process == drawn.process:
+            self.leaves[name] = drawn
+        return name
 
     def vouched_ns(self, named: Named, need: int, *, dated: bool) -> int:
         """Return when the last beats of `need` issuers for an epoch were signed, or -1."""

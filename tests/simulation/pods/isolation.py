@@ -1,0 +1,148 @@
+"""Check that each pod is seen, hears orders in time, and is not harmed by another one.
+
+F1  who lives for three beats is in the tree, or is named as surplus
+O1  an order on `w` peers is in force within poll + timeout
+P1  the account of a service permits nothing outside its own keys (`hostile.py`)
+P2  what a hostile pod writes does not change the row of another one in the fleet
+P3  nor does it cause a denial, through a missing lease or a hold (`promise.py`)
+
+P2 and P3 count a peer as disturbed while the hostile pod writes to it with the shared account. A
+hostile pod may take the places of new pods of its own service, and delay other new pods.
+"""
+
+from collections import Counter
+from collections.abc import Sequence
+
+from sidecar.core.follower.follower_config import JITTER
+from sidecar.core.instant import NS_PER_MS
+from sidecar.core.lease.lease import PPM
+from sidecar.core.lease.quorum import PeerId
+from sidecar.core.objects.halt import Order
+from tests.simulation.actors import SimulatedSidecar
+from tests.simulation.authority import SimulatedAuthority
+from tests.simulation.look import violated
+from tests.simulation.pods.hostile import HostilePod
+from tests.simulation.promise import Promise
+from tests.simulation.scenario import Scenario
+from tests.simulation.truth import Truth
+from tests.simulation.world import World
+
+BEATS = 3
+CROWDED_BEATS_MAX = 24  # for which a hostile pod may keep a new pod of another service out
+
+
+class Isolation:
+    """Watches the beats of all authorities and the orders on all peers."""
+
+    def __init__(
+        self,
+        world: World,
+        scenario: Scenario,
+        truth: Truth,
+        *,
+        promise: Promise,
+        sidecars: Sequence[SimulatedSidecar],
+        hostile: HostilePod,
+    ) -> None:
+        self._world = world
+        self._scenario = scenario
+        self._truth = truth
+        self._promise = promise
+        self._sidecars = sidecars
+        self._hostile = hostile
+        self._holders: dict[bytes, set[PeerId]] = {}  # an order -> the peers that have taken it
+        self._covered: dict[tuple[str, str], int] = {}  # authority and sidecar -> true time
+        self._crowded: Counter[tuple[str, str]] = Counter()  # the same -> beats as surplus
+
+    def beat_built(self, authority: SimulatedAuthority) -> None:
+        """Check the fleet of an authority that is about to sign."""
+        if not self._scenario.reports:
+            return
+        surplus = {name for names in authority.fleet.surplus.values() for name in names}
+        covered = {member.name for member in authority.covered}
+        halted = {order.body.scope.value for order in self._truth.halts.orders}
+        for sidecar in self._sidecars:
+            pair = (authority.name, sidecar.name)
+            if sidecar.instance in surplus:
+                self._promise.crowded_ns[sidecar.name] = self._world.now_ns
+                self.p2_a_pod_keeps_its_place(authority, sidecar)
+            elif sidecar.instance in covered:
+                self._covered[pair], self._crowded[pair] = self._world.now_ns, 0
+                self.p2_a_row_shows_its_own_pod(authority, sidecar)
+            elif sidecar.instance not in halted:
+                self.f1_who_lives_is_seen(authority, sidecar)
+
+    def f1_who_lives_is_seen(
+        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar
+    ) -> None:
+        """F1: a sidecar that is neither in the tree nor named has not lived for three beats."""
+        if len(authority.signed_ns) <= BEATS:
+            return
+        lived_ns = self._world.now_ns - authority.signed_ns[-BEATS - 1]
+        if self._promise.is_heard(sidecar, authority, lived_ns):
+            violated("F1", f"{authority.name} neither covers nor names {sidecar.name}")
+
+    def p2_a_pod_keeps_its_place(
+        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar
+    ) -> None:
+        """P2: a full fleet leaves out no known pod, and not for long a pod of a small service."""
+        pair = (authority.name, sidecar.name)
+        if not self._promise.is_heard(sidecar, authority, self._promise.long_ns):
+            self._crowded[pair] = 0
+            return
+        if self._covered.get(pair, -1) >= self._world.now_ns - self._promise.long_ns:
+            violated("P2", f"{authority.name} has given the place of {sidecar.name} to another")
+        self._crowded[pair] += 1
+        if self._crowded[pair] > CROWDED_BEATS_MAX and not self._hostile.may_crowd_out:
+            violated("P2", f"{authority.name} leaves {sidecar.name} out for another service")
+
+    def p2_a_row_shows_its_own_pod(
+        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar
+    ) -> None:
+        """P2: the row of a sidecar holds a report that it made within the last ttl."""
+        if not self._scenario.hostile_every_ms:
+            return
+        if not self._promise.is_heard(sidecar, authority, self._promise.long_ns):
+            return
+        row = next(member for member in authority.covered if member.name == sidecar.instance)
+        made = self._truth.reports.get(row.report.sha256)
+        if made is None or made.instance != sidecar.instance:
+            violated("P2", f"{authority.name} shows a report that {sidecar.name} did not make")
+        age_ms = (self._world.now_ns - made.true_ns) / NS_PER_MS
+        if age_ms > self._scenario.ttl_ms:
+            violated(
+                "P2", f"{authority.name} shows a report of {sidecar.name} of {age_ms:.0f} ms ago"
+            )
+
+    def order_stored(self, peer: PeerId, raw: bytes) -> None:
+        """Plan the check of an order, when the last of `w` peers takes it."""
+        order, scenario = self._truth.orders.get(raw), self._scenario
+        holders = self._holders.setdefault(raw, set())
+        if order is None or peer in holders:
+            return
+        holders.add(peer)
+        if len(holders) == self._truth.trust.body.quorum.w:
+            # The sidecar varies its pauses, and measures them with a clock that may be slow.
+            poll_ms = scenario.poll_ms * (1 + JITTER) * (1 + scenario.drift_ppm / PPM)
+            within_ns = int((poll_ms + scenario.timeout_ms) * NS_PER_MS)
+            peers = frozenset(holders)
+            self._world.after(
+                within_ns, lambda: self.o1_an_order_is_in_force(order, peers, within_ns)
+            )
+
+    def o1_an_order_is_in_force(self, order: Order, peers: frozenset[PeerId], age_ns: int) -> None:
+        """O1: each sidecar that could read one of the peers with an order obeys it."""
+        for sidecar in self._sidecars:
+            seen = sidecar.seen
+            if (
+                order.sha256 not in {known.sha256 for known in sidecar.snapshot.orders.orders}
+                and self._promise.reaches(sidecar, peers, age_ns)
+                and self._truth.readable(order, seen.since, seen.version)
+                and self._is_valid_everywhere(order)
+            ):
+                age_ms = age_ns / NS_PER_MS
+                violated("O1", f"{sidecar.name} lacks an order that is {age_ms:.0f} ms old")
+
+    def _is_valid_everywhere(self, order: Order) -> bool:
+        """Return whether no sidecar has to adopt another trust document before it can obey."""
+        return all(self._truth.readable(order, number, number) for number in self._truth.trusts)
