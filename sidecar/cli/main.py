@@ -57,6 +57,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
         "sidecar.cli.trust.commands:trust",
         "Create keys, and create or change the trust document.",
     ),
+    "peers": ("sidecar.cli.peers.commands:peers", "Manage the accounts of the Redis peers."),
     "epoch": ("sidecar.cli.epoch.commands:epoch", "Issue, show and verify epochs."),
     "wait": ("sidecar.cli.wait:wait", "Wait until the fleet has adopted an epoch."),
     "halt": (
