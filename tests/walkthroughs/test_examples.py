@@ -46,6 +46,8 @@ NOT_NEEDED = re.compile(r"no sidecar is quarantined|all epochs before \d+ have t
 # There is no cluster here, so these get only as far as their files or kubectl. `make kubernetes`
 # runs them to their end.
 NEEDS_CLUSTER = re.compile(r"epochgate (cluster |inject|check .*--(cluster|manifests))")
+# The peers of the example fleet have no accounts. tests/cli/peers runs these commands with some.
+NEEDS_ACCOUNTS = "the peers have no `username`"
 WRONG_USAGE = re.compile(r"No such (option|command)|unexpected|Missing|internal error")
 IS_COMMAND = re.compile(r"(^|\s)epochgate\s")
 
@@ -111,6 +113,8 @@ def attempt(fleet, command):
     differs = status == 83 and re.search("policy diff|audit compare", command)
     found_nothing = (status, output) == (1, "") and "audit query" in command  # as grep
     is_not_needed = status == 65 and NOT_NEEDED.search(output)
+    if command.startswith("epochgate peers accounts") and NEEDS_ACCOUNTS in output:
+        return 0, output
     return 0 if differs or found_nothing or is_not_needed else status, output
 
 

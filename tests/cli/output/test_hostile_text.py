@@ -34,6 +34,8 @@ ROWS = {
               ["--config", "wrong-sidecar.yaml"]],
     "cluster install": [[TEXT], ["deployment."]],
     "cluster credentials": [[TEXT]],
+    "peers accounts": [["--config", "wrong-sidecar.yaml"],
+                       ["--config", "sidecar.yaml", "--service", TEXT]],
     "examples": [[TEXT]],
     "completion": [[TEXT]],
     "demo": [["--sidecars", TEXT]],
