@@ -3,10 +3,15 @@
 Peers, authority, console and two sidecars are real processes. The other instances exist only as
 signed reports, which change all the time. The logs are generated, and pass `audit verify`. Each
 figure of the browser comes from a new profile with an empty cache.
+
+The authority and the thread that signs the reports stand for other machines. They run at the lowest
+priority, so that they do not take the cores from the console and the browser.
 """
 
 import json
+import os
 import tempfile
+import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -27,6 +32,7 @@ from tests.console.reports import Reports
 
 REPORT_PERIOD_S = 1.0
 INDEX_LIMIT_S = 1800
+LOWEST_PRIORITY = 19
 MIB = 1024**2
 # Resolves with the time since the start of the navigation, once the first answer is on the screen.
 DRAWN = """window.drawn = new Promise((done) => new MutationObserver(() => {
@@ -103,7 +109,11 @@ def _bytes(folder: Path) -> int:
 @contextmanager
 def _reporting(fleet: ConsoleFleet, instances: int) -> Iterator[Reports]:
     reports = Reports(fleet, instances - len(fleet.sidecars), period_s=REPORT_PERIOD_S)
+    before = set(threading.enumerate())
     with reports.publishing():
+        signing = [thread.native_id for thread in set(threading.enumerate()) - before]
+        for task in (fleet.authority.pid, *signing):
+            os.setpriority(os.PRIO_PROCESS, task, LOWEST_PRIORITY)
         fleet.wait_until(lambda: fleet.api("summary")["total"] == instances, "the reports")
         yield reports
 
