@@ -9,10 +9,10 @@ Rules:
   Expressions are equal if their signed code is, whatever their text.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from functools import partial
-from itertools import combinations
+from functools import cached_property, partial
 from math import inf
 from typing import Any
 
@@ -31,7 +31,10 @@ from sidecar.core.rules.policy_body import (
 )
 from sidecar.explain.policy import effect
 from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of
+from sidecar.explain.policy.overlap import OverlapIndex
 from sidecar.explain.policy.wording import difference_to_text, to_text
+
+SWAPPED_PAIRS_MAX = 100_000  # reversing the order of 448 rules swaps more
 
 _EffectOf = Callable[[Any, Any], Effect]
 
@@ -85,46 +88,83 @@ def compare(old: PolicyBody, new: PolicyBody) -> list[Change]:
 def _rules(old: Sequence[RuleBody], new: Sequence[RuleBody]) -> Iterator[Change]:
     old_rules = {rule.name: rule for rule in old}
     new_rules = {rule.name: rule for rule in new}
+    permits = _Permits(enumerate(old))
     for index, rule in enumerate(old):
         if rule.name not in new_rules:
-            removing = effect.inverse(effect.of_adding(rule, old[index + 1 :]))
-            yield Change(f"rule {rule.name}", "removed", to_text(rule), "", removing)
+            adding = effect.of_adding(rule, is_contested=permits.contest(rule, index))
+            yield Change(f"rule {rule.name}", "removed", to_text(rule), "", effect.inverse(adding))
     kept = [rule.name for rule in old if rule.name in new_rules]
+    permits = _Permits(
+        (index, rules[name]) for index, name in enumerate(kept) for rules in (old_rules, new_rules)
+    )
     for index, name in enumerate(kept):
-        later = [rules[after] for after in kept[index + 1 :] for rules in (old_rules, new_rules)]
-        yield from _rule(old_rules[name], new_rules[name], later)
+        if old_rules[name] != new_rules[name]:
+            yield from _rule(old_rules[name], new_rules[name], permits, index)
     yield from _moved(kept, [rule.name for rule in new if rule.name in old_rules], new_rules)
+    permits = _Permits(enumerate(new))
     for index, rule in enumerate(new):
         if rule.name not in old_rules:
-            adding = effect.of_adding(rule, new[index + 1 :])
+            adding = effect.of_adding(rule, is_contested=permits.contest(rule, index))
             yield Change(f"rule {rule.name}", "added", "", to_text(rule), adding)
 
 
-def _rule(old: RuleBody, new: RuleBody, later: Sequence[RuleBody]) -> Iterator[Change]:
+class _Permits:
+    """The permit rules of a list, by position. They are indexed when they are first needed."""
+
+    def __init__(self, rules: Iterable[tuple[int, RuleBody]]) -> None:
+        self._rules = rules
+
+    @cached_property
+    def _index(self) -> OverlapIndex:
+        return OverlapIndex((at, rule) for at, rule in self._rules if rule.action == "permit")
+
+    def contest(self, rule: RuleBody, position: int) -> bool:
+        """Return whether a permit rule after this position can overlap with a rule."""
+        return self._index.last_position(rule) > position
+
+
+def _rule(old: RuleBody, new: RuleBody, permits: _Permits, position: int) -> Iterator[Change]:
+    was_contested, is_contested = permits.contest(old, position), permits.contest(new, position)
     effects: dict[str, _EffectOf] = dict(_OF_RULE)
     for field in effect.MATCHING:
-        effects[field] = partial(_always, effect.of_matching(field, old, new, later))
+        matching = effect.of_matching(field, old, new, is_contested=was_contested or is_contested)
+        effects[field] = partial(_always, matching)
     changes = _fields(f"rule {old.name}: ", old, new, effects)
     if old.action == new.action:
         yield from changes
         return
     # With the other action each field has another meaning, so the effect is that of removing the
     # old rule and adding a new one.
-    removing = effect.inverse(effect.of_adding(old, later))
-    total = effect.combine((removing, effect.of_adding(new, later)))
+    removing = effect.inverse(effect.of_adding(old, is_contested=was_contested))
+    total = effect.combine((removing, effect.of_adding(new, is_contested=is_contested)))
     yield from (replace(change, effect=total) for change in changes)
+
+
+def _swapped_pairs(before: Sequence[str], after: Sequence[str]) -> list[tuple[int, int]] | None:
+    """Return the old positions of the pairs whose order differs; None if there are too many."""
+    position = {name: index for index, name in enumerate(before)}
+    seen: list[int] = []
+    pairs: list[tuple[int, int]] = []
+    for one in (position[name] for name in after):
+        at = bisect_left(seen, one)
+        pairs += [(one, two) for two in seen[at:]]
+        if len(pairs) > SWAPPED_PAIRS_MAX:
+            return None
+        seen.insert(at, one)
+    return sorted(pairs)
 
 
 def _moved(
     before: Sequence[str], after: Sequence[str], rules: Mapping[str, RuleBody]
 ) -> Iterator[Change]:
-    if list(before) == list(after):
+    pairs = _swapped_pairs(before, after)
+    if pairs is None:
+        what = f"more than {SWAPPED_PAIRS_MAX:,} pairs of rules, too many to compare"
+        yield Change("order", "moved", what, "", EITHER)
         return
-    place = {name: index for index, name in enumerate(after)}
     harmless = 0
-    for one, two in combinations(before, 2):
-        if place[one] < place[two]:
-            continue
+    for first, second in pairs:
+        one, two = before[first], before[second]
         swapping = effect.of_order(rules[one], rules[two])
         harmless += swapping is NONE
         if swapping is not NONE:

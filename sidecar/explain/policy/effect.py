@@ -9,7 +9,7 @@ Rules:
 * A deny rule has no effect on requests that no later rule permits, because they are denied anyway.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from enum import Enum
 
 from msgspec import UNSET, UnsetType
@@ -45,9 +45,8 @@ def inverse(effect: Effect) -> Effect:
     return _INVERSE[effect]
 
 
-def of_adding(rule: RuleBody, later: Sequence[RuleBody]) -> Effect:
-    """Return the effect of adding a rule before the rules `later`."""
-    is_contested = _permitted_by(later, rule)
+def of_adding(rule: RuleBody, *, is_contested: bool) -> Effect:
+    """Return the effect of adding a rule. It is contested if a later permit rule can overlap."""
     if rule.action == "deny":
         return TIGHTENS if is_contested else NONE
     return EITHER if _can_deny(rule) and is_contested else LOOSENS
@@ -64,17 +63,16 @@ def of_order(first: RuleBody, second: RuleBody) -> Effect:
     return EITHER if _can_deny(first) or _can_deny(second) else NONE
 
 
-def of_matching(field: str, old: RuleBody, new: RuleBody, later: Sequence[RuleBody]) -> Effect:
+def of_matching(field: str, old: RuleBody, new: RuleBody, *, is_contested: bool) -> Effect:
     """Return the effect of changing which requests a rule matches.
 
     Args:
         field: The field that changes, a key of `MATCHING`.
         old: The rule before the change.
         new: The rule after the change, with the same action.
-        later: The rules after it.
+        is_contested: Whether a later permit rule can overlap with the old or the new rule.
     """
     matching = MATCHING[field](old, new)
-    is_contested = _permitted_by(later, old, new)
     if old.action == "deny":
         return inverse(matching) if is_contested else NONE
     can_deny = _can_deny(old) or _can_deny(new)
@@ -152,12 +150,6 @@ MATCHING = {"methods": _methods, "paths": _paths, "headers": _headers, "conditio
 
 def _can_deny(rule: RuleBody) -> bool:
     return bool(or_empty(rule.conditions) or or_empty(rule.validations))
-
-
-def _permitted_by(later: Sequence[RuleBody], *rules: RuleBody) -> bool:
-    return any(
-        one.action == "permit" and any(can_overlap(one, rule) for rule in rules) for one in later
-    )
 
 
 def _drain_ms(in_flight: DrainBody | str) -> int:

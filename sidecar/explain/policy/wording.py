@@ -43,11 +43,16 @@ def to_text(part: object) -> str:
 def difference_to_text(before: object, after: object) -> tuple[str, str]:
     """Return two parts as text, and of two lists only the items that the other one lacks."""
     if isinstance(before, tuple) and isinstance(after, tuple):
-        removed = tuple(item for item in before if item not in after)
-        added = tuple(item for item in after if item not in before)
+        removed, added = _missing(before, after), _missing(after, before)
         if removed or added:
             return to_text(removed), to_text(added)
     return to_text(before), to_text(after)
+
+
+def _missing(items: tuple[object, ...], other: tuple[object, ...]) -> tuple[object, ...]:
+    # Items with expressions contain lists, so they cannot be members of a set themselves.
+    present = {*map(msgspec.json.encode, other)}
+    return tuple(item for item in items if msgspec.json.encode(item) not in present)
 
 
 def _words(rule: RuleBody) -> tuple[str, ...]:

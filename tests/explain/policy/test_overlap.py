@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from sidecar.core.rules.path_patterns import PathIndex, problem
 from sidecar.core.rules.policy_body import RuleBody
-from sidecar.explain.policy.overlap import can_overlap, covers
+from sidecar.explain.policy.overlap import OverlapIndex, can_overlap, covers
 
 segments = st.sampled_from(["a", "b", "*", "", "a;x"])
 patterns = (
@@ -25,6 +25,16 @@ def matches(pattern: str, path: str) -> bool:
 
 def rule(*paths: str, methods: tuple[str, ...] = ()) -> RuleBody:
     return RuleBody("r", "permit", methods, paths, (), "cut")
+
+
+methods = st.sampled_from([(), ("GET",), ("PUT",), ("GET", "PUT")])
+rules = st.builds(lambda one, two, some: rule(one, two, methods=some), patterns, patterns, methods)
+
+
+@given(st.lists(rules, max_size=4), rules)
+def test_the_index_finds_the_same_last_rule_as_comparing_each(listed, one) -> None:
+    found = [at for at, other in enumerate(listed) if can_overlap(other, one)]
+    assert OverlapIndex(enumerate(listed)).last_position(one) == max(found, default=-1)
 
 
 @given(patterns, patterns, paths)
