@@ -67,6 +67,18 @@ class Limit:
         return TooLargeError(errno.EFBIG, message, name)
 
 
+def open_regular(path: Path, buffering: int = -1) -> IO[bytes]:
+    """Open a file that was found in a folder, such as a segment of a log, for reading.
+
+    Raises:
+        OSError: It cannot be opened; or it is a pipe or a device, whose reader might never return.
+    """
+    mode = path.stat().st_mode
+    if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
+        raise OSError(errno.EINVAL, "is a pipe or a device, not a file; remove it", str(path))
+    return path.open("rb", buffering)
+
+
 def show_size(size_bytes: int) -> str:
     """Return a size in the largest unit that divides it, such as `8 MiB`."""
     for unit, name in ((MIB, "MiB"), (KIB, "KiB")):
@@ -82,4 +94,6 @@ SIGNED = Limit("a trust document or an epoch", 2 * MIB)
 SECRET = Limit("a file with a private key or a password", 64 * KIB)
 PUBLIC_KEYS = Limit("a file of public keys", 4 * MIB)
 CREDENTIALS = Limit("a file of certificates or credentials", 4 * MIB)
+BESIDE_LOG = Limit("a checkpoint or another small file of a log", 2 * MIB)
+RESULTS = Limit("the results of conformance checks", 4 * MIB)
 REQUEST_BODY = Limit("a request body", 64 * MIB)

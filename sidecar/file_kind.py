@@ -11,9 +11,9 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 
-_READ_MAX_BYTES = 8 * 1024 * 1024  # as the largest manifest
+_START_BYTES = 128 * 1024  # of a file that is larger than any manifest, such as a segment of a log
 
 
 class FileKind(Enum):
@@ -127,8 +127,9 @@ def recognize(path: Path) -> FileKind | None:
     try:
         if not path.is_file():  # a pipe can be read only once
             return None
+        size, most = path.stat().st_size, bounded_read.MANIFEST.max_bytes
         with path.open("rb") as file:
-            text = saved_text.decode(file.read(_READ_MAX_BYTES)).strip()
+            text = saved_text.decode(file.read(most if size <= most else _START_BYTES)).strip()
     except (OSError, ValueError):
         return None
     if text.startswith(("```", "//")) and "\n" in text:

@@ -8,6 +8,9 @@ Use these functions only for files that people handle. Bytes from peers must be 
 
 import codecs
 import json
+from pathlib import Path
+
+from sidecar import bounded_read
 
 # UTF-32 comes first, because its little-endian mark begins with the mark of UTF-16.
 _MARKS = (
@@ -61,6 +64,15 @@ def compact_json(raw: bytes) -> bytes:
         return json.dumps(value, ensure_ascii=False, separators=(",", ":"), sort_keys=True).encode()
     except (ValueError, RecursionError):
         return raw
+
+
+def read_signed(path: Path) -> bytes:
+    """Return a saved trust document or epoch in canonical form, as `compact_json` does.
+
+    Raises:
+        OSError: The file cannot be read, or it is larger than such a file can be.
+    """
+    return compact_json(bounded_read.SIGNED.read(path))
 
 
 def _without_repeats(pairs: list[tuple[str, object]]) -> dict[str, object]:

@@ -125,7 +125,7 @@ def load(
     """
     if trust_file is None:
         return Governance()
-    trusted = trust.parse(saved_text.compact_json(trust_file.read_bytes()), trust_chain.LATER)
+    trusted = trust.parse(saved_text.read_signed(trust_file), trust_chain.LATER)
     opened = tuple(map(open_folder, folders))
     raws = [raw for folder in opened for raw in folder.envelopes()]
     chain = trust_chain.follow(trusted, raws)[0]

@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from sidecar import clock
+from sidecar import bounded_read, clock
 from sidecar.cli.options.common_options import FILE, FOLDER, output_option
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console
@@ -31,6 +31,7 @@ from sidecar.core.peers.high_water_marks import DIGEST_LINE, Latch, Marks
 from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.sync.marks_file import FILE as MARKS_FILE
 
+MARKS_LIMIT = bounded_read.Limit("the state of a sidecar", high_water_marks.MAX_BYTES)
 ENVELOPE_MAX_BYTES = 64 * 1024  # of the largest object that can contradict another
 _ROLES = {beat.PAYLOAD_TYPE: Role.BEAT, epoch.PAYLOAD_TYPE: Role.EPOCH}
 
@@ -115,7 +116,7 @@ def load_marks(folder: Path) -> Marks:
     """
     path = folder / MARKS_FILE
     try:
-        raw = path.read_bytes()
+        raw = MARKS_LIMIT.read(path)
     except FileNotFoundError:
         raise CliError(
             f"state: {path}: file not found; has the sidecar ever run with this state.dir?",

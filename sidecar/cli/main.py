@@ -18,6 +18,7 @@ from click.shell_completion import CompletionItem
 
 from sidecar import __version__, escape
 from sidecar.audit.format.log_folders import NoLogError
+from sidecar.bounded_read import TooLargeError
 from sidecar.cli.output import console
 from sidecar.config.problem import ConfigError
 from sidecar.core.reason import ProtocolError
@@ -211,6 +212,7 @@ _EXIT_CODES: tuple[tuple[type[BaseException], int], ...] = (
     (KeyFileRefusedError, console.PERMISSION),
     (KeyFileError, console.BAD_DATA),
     (NoLogError, console.BAD_DATA),
+    (TooLargeError, console.BAD_DATA),
     (PermissionError, console.PERMISSION),
     (OSError, console.FAILURE),
     (click.Abort, INTERRUPTED),

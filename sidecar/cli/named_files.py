@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import clock, file_kind, saved_text, signer
+from sidecar import bounded_read, clock, file_kind, saved_text, signer
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.options.peer_options import PeerTarget
@@ -95,7 +95,7 @@ def compare_with_peers(config: _Config, found: Findings) -> list[Problem]:
 def read_trust(path: Path) -> Trust:
     """Return a verified trust document, or raise ValueError with the path and the cause."""
     try:
-        return trust.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
+        return trust.parse(saved_text.read_signed(path), clock.now().wall)
     except ProtocolError as error:
         why = file_kind.mismatch(path, FileKind.TRUST) or f"{error}; get a fresh copy"
         raise ValueError(f"{path}: {why}") from None
@@ -179,7 +179,7 @@ def _servers(config: _Config) -> Iterator[tuple[str, PeerAddress | Sink]]:
 
 def _check_hex_keys(path: Path) -> None:
     try:
-        for line in saved_text.filled_lines(path.read_bytes()) or [b""]:
+        for line in saved_text.filled_lines(bounded_read.SECRET.read(path)) or [b""]:
             audit_policy.parse_key(line)
     except ProtocolError as error:
         why = file_kind.mismatch(path, FileKind.HEX_KEY) or error.detail

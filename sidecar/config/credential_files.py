@@ -19,11 +19,10 @@ import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import file_kind, saved_text
+from sidecar import bounded_read, file_kind, saved_text
 from sidecar.config.as_written import pem
 
 SECRET_MAX = 4096  # characters
-FILE_MAX_BYTES = 4 * 1024 * 1024  # the certificates of a whole system take a quarter of a MiB
 
 _CERTIFICATE = re.compile(rb"-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----")
 _KEY = re.compile(rb"-----BEGIN (?:[A-Z0-9]+ )*PRIVATE KEY-----")
@@ -200,13 +199,11 @@ def _show(context: ssl.SSLContext, cert: Path, key: Path | None) -> None:
 
 def _read(key: str, path: Path) -> bytes:
     try:
-        with path.open("rb") as file:
-            raw = file.read(FILE_MAX_BYTES + 1)
+        return bounded_read.CREDENTIALS.read(path)
+    except bounded_read.TooLargeError as error:
+        raise ValueError(f"{key} {path}: {error.strerror}") from None
     except OSError as error:
         raise ValueError(f"{key} {path}: cannot be read: {error.strerror}") from None
-    if len(raw) > FILE_MAX_BYTES:
-        raise ValueError(f"{key} {path}: is larger than {FILE_MAX_BYTES} bytes")
-    return raw
 
 
 def _check_pem(key: str, path: Path, raw: bytes, wanted: re.Pattern[bytes], what: str) -> None:

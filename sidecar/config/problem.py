@@ -1,12 +1,16 @@
 """The errors of a configuration.
 
 Every check adds to a list, which is raised once at the end, so that an operator sees all errors
-after one attempt.
+after one attempt. Only the first `PROBLEMS_MAX` errors of a file are reported.
 """
 
 import difflib
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+
+PROBLEMS_MAX = 30  # of one file
+_MORE = f"has more than {PROBLEMS_MAX} errors; correct those above, and check it again"
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +36,20 @@ class ConfigError(Exception):
     """The configuration is invalid.
 
     Attributes:
-        problems: All errors, at least one, in the order of the file.
+        problems: The errors, at least one, in the order of the file.
     """
 
     def __init__(self, problems: Sequence[Problem]) -> None:
-        super().__init__("; ".join(str(problem) for problem in problems))
-        self.problems = tuple(problems)
+        self.problems = first_problems(problems)
+        super().__init__("; ".join(str(problem) for problem in self.problems))
+
+
+def first_problems(problems: Sequence[Problem]) -> tuple[Problem, ...]:
+    """Return at most `PROBLEMS_MAX` problems of a file, and then one that says there are more."""
+    if len(problems) <= PROBLEMS_MAX:
+        return tuple(problems)
+    file = re.sub(r":[0-9]+:[0-9]+\Z", "", problems[PROBLEMS_MAX].origin)
+    return (*problems[:PROBLEMS_MAX], Problem("", _MORE, file))
 
 
 def suggestion(word: str, known: Sequence[str]) -> str:

@@ -6,24 +6,19 @@
   `1e3`, `yes` and `1:30`.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any, NoReturn
 
 import yaml
-from yaml.nodes import MappingNode, ScalarNode, SequenceNode
 
 from sidecar import saved_text
-from sidecar.config.as_written import white_space
-from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.as_written import white_space, yaml_limits
+from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
-DEPTH_MAX = 100
-_OPENING = (
-    yaml.BlockMappingStartToken, yaml.BlockSequenceStartToken, yaml.FlowMappingStartToken,
-    yaml.FlowSequenceStartToken,
-)  # fmt: skip
-_CLOSING = (yaml.BlockEndToken, yaml.FlowMappingEndToken, yaml.FlowSequenceEndToken)
-_FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # only where libyaml was built in
-_NULL = "tag:yaml.org,2002:null"
+VALUES_MAX = 300_000  # keys count, too; no policy that fits into a signed file has as many
+_NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,12 +80,8 @@ def parse(
     """
     if len(text) > max_bytes:
         raise ConfigError([Problem("", f"is longer than {max_bytes} bytes", source)])
-    # The parser in C takes a tenth of the time, but the one in Python has better error messages.
-    loader = _FAST_LOADER if len(text) > MAX_BYTES else white_space.TabTolerantLoader
     try:
-        _refuse_references(text, source, loader)
-        # A `---` at the end of a file begins an empty document.
-        nodes = [node for node in yaml.compose_all(text, Loader=loader) if node.tag != _NULL]
+        documents, problems = _read_documents(text, source)
     except yaml.MarkedYAMLError as error:
         what = " ".join(f"{error.context or ''} {error.problem or ''}".split())
         if error.context_mark is not None and error.problem_mark is not None:
@@ -102,72 +93,105 @@ def parse(
     except (yaml.YAMLError, ValueError, OverflowError, IndexError, RecursionError) as error:
         what = " ".join(str(error).split())[:200]
         raise ConfigError([Problem("", f"is not YAML: {what}", source)]) from None
-    if not nodes:
+    if not documents:
         raise ConfigError([Problem("", "is empty", source)])
-    if len(nodes) > 1:
+    if len(documents) > 1:
         problem = "must be a single document, but another begins here; put it in a file of its own"
-        raise ConfigError([Problem("", problem, f"{source}:{nodes[1].start_mark.line + 1}:1")])
-    problems: list[Problem] = []
-    tree = _convert(nodes[0], source, "", problems)
+        raise ConfigError([Problem("", problem, f"{documents[1].origin.rpartition(':')[0]}:1")])
     if found is not None:
         found += problems
     elif problems:
         raise ConfigError(problems)
-    return tree
+    return documents[0]
 
 
-def _refuse_references(text: str, source: str, loader: type[yaml.SafeLoader]) -> None:
-    # This check comes before the tree is built, because aliases can turn a short text into a huge
-    # tree, and deep nesting crashes the parser in C.
-    depth = 0
-    for token in yaml.scan(text, Loader=loader):
-        depth += isinstance(token, _OPENING) - isinstance(token, _CLOSING)
-        if depth > DEPTH_MAX:
-            where = f"{source}:{token.start_mark.line + 1}:{token.start_mark.column + 1}"
-            raise ConfigError([Problem("", f"nests more than {DEPTH_MAX} levels deep", where)])
-        if isinstance(token, yaml.AliasToken | yaml.AnchorToken | yaml.TagToken):
-            where = f"{source}:{token.start_mark.line + 1}:{token.start_mark.column + 1}"
-            raise ConfigError(
-                [Problem("", "anchors, aliases and tags are not read; write it out", where)]
+def _read_documents(text: str, source: str) -> tuple[list[Node], list[Problem]]:
+    *first, last = yaml_limits.loaders(text)
+    if len(text) > MAX_BYTES:  # the parser in Python would take seconds
+        first, last = [], yaml_limits.FAST_LOADER
+    for loader in () if white_space.NO_BREAK_SPACE in text else first:
+        with suppress(yaml.YAMLError):
+            return _TreeBuilder(loader(text), source).documents()
+    return _TreeBuilder(last(text), source).documents()
+
+
+class _TreeBuilder:
+    """Builds trees from the events of a parser, and stops at the first event beyond a limit."""
+
+    def __init__(self, parser: Any, source: str) -> None:  # noqa: ANN401, the stubs lack types
+        self._next_event = parser.get_event
+        self._source = source
+        self._problems: list[Problem] = []
+        self._steps: list[str | int] = []  # the keys and indexes above the current value
+        self._values = 0
+
+    def documents(self) -> tuple[list[Node], list[Problem]]:
+        """Return the first two documents, and the problems of their keys."""
+        found: list[Node] = []
+        while not found[1:] and (event := self._next_event()) is not None:
+            if isinstance(event, yaml.NodeEvent):
+                node = self._node(event)
+                # A `---` at the end of a file begins an empty document.
+                if not isinstance(node, Scalar) or node.text is not None:
+                    found.append(node)
+        return found, self._problems
+
+    def _node(self, event: Any) -> Node:  # noqa: ANN401, the stubs of PyYAML lack its fields
+        mark = event.start_mark
+        origin = f"{self._source}:{mark.line + 1}:{mark.column + 1}"
+        if event.anchor is not None or event.tag is not None:
+            _refuse("anchors, aliases and tags are not read; write it out", origin)
+        self._values += 1
+        if self._values > VALUES_MAX:
+            _refuse(yaml_limits.too_many(VALUES_MAX), origin)
+        if type(event) is yaml.ScalarEvent:
+            return Scalar(
+                None if event.value in _NULLS and not event.style else event.value, origin
             )
+        if len(self._steps) >= yaml_limits.DEPTH_MAX:
+            _refuse(yaml_limits.TOO_DEEP, origin)
+        self._steps.append("")
+        is_table = type(event) is yaml.MappingStartEvent
+        node = self._table(origin) if is_table else self._items(origin)
+        self._steps.pop()
+        return node
+
+    def _items(self, origin: str) -> Items:
+        items: list[Node] = []
+        while type(event := self._next_event()) is not yaml.SequenceEndEvent:
+            self._steps[-1] = len(items)
+            items.append(self._node(event))
+        return Items(tuple(items), origin)
+
+    def _table(self, origin: str) -> Table:
+        items: dict[str, Node] = {}
+        keys: dict[str, str] = {}
+        while type(event := self._next_event()) is not yaml.MappingEndEvent:
+            place = self._node(event).origin
+            key = event.value if type(event) is yaml.ScalarEvent else None
+            self._steps[-1] = key or ""
+            if key is None:
+                self._add_problem(self._steps[:-1], "a key must be a plain word", place)
+            elif white_space.NO_BREAK_SPACE in key and white_space.hint(key):
+                problem = "has a no-break space (U+00A0), which must be an ordinary space"
+                self._add_problem(self._steps, problem, place)
+            elif key in items:
+                self._add_problem(self._steps, f"is set twice; first at {keys[key]}", place)
+            else:
+                keys[key], items[key] = place, self._node(self._next_event())
+                continue
+            self._node(self._next_event())
+        return Table(items, keys, origin)
+
+    def _add_problem(self, steps: list[str | int], message: str, origin: str) -> None:
+        path = "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps)
+        self._problems.append(Problem(path.removeprefix("."), message, origin))
+        if len(self._problems) > PROBLEMS_MAX:
+            raise ConfigError(self._problems)
 
 
-def _convert(node: yaml.Node, source: str, path: str, problems: list[Problem]) -> Node:
-    origin = f"{source}:{node.start_mark.line + 1}:{node.start_mark.column + 1}"
-    if isinstance(node, MappingNode):
-        return _table(node, source, path, problems)
-    if isinstance(node, SequenceNode):
-        return Items(
-            tuple(
-                _convert(item, source, f"{path}[{index}]", problems)
-                for index, item in enumerate(node.value)
-            ),
-            origin,
-        )
-    assert isinstance(node, ScalarNode)
-    return Scalar(None if node.tag == _NULL else node.value, origin)
-
-
-def _table(node: MappingNode, source: str, path: str, problems: list[Problem]) -> Table:
-    items: dict[str, Node] = {}
-    keys: dict[str, str] = {}
-    for key_node, value_node in node.value:
-        origin = f"{source}:{key_node.start_mark.line + 1}:{key_node.start_mark.column + 1}"
-        if not isinstance(key_node, ScalarNode):
-            problems.append(Problem(path, "a key must be a plain word", origin))
-            continue
-        key = key_node.value
-        child = f"{path}.{key}" if path else key
-        if white_space.hint(key):
-            problem = "has a no-break space (U+00A0), which must be an ordinary space"
-            problems.append(Problem(child, problem, origin))
-            continue
-        if key in items:
-            problems.append(Problem(child, f"is set twice; first at {keys[key]}", origin))
-            continue
-        keys[key] = origin
-        items[key] = _convert(value_node, source, child, problems)
-    return Table(items, keys, f"{source}:{node.start_mark.line + 1}:{node.start_mark.column + 1}")
+def _refuse(message: str, origin: str) -> NoReturn:
+    raise ConfigError([Problem("", message, origin)])
 
 
 def _at(source: str, error: yaml.MarkedYAMLError) -> str:

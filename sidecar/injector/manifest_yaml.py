@@ -10,9 +10,8 @@ from typing import Any
 
 import yaml
 
+from sidecar.config.as_written import yaml_limits
 from sidecar.config.as_written.white_space import TabTolerantLoader
-
-VALUES_MAX = 1_000_000  # in one document, after aliases have been replaced by their values
 
 _TAG = "tag:yaml.org,2002:"
 _TRUE = ("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON")
@@ -65,28 +64,25 @@ def load(text: str, first_line: int = 1) -> Any:  # noqa: ANN401, any JSON value
         ValueError: The text is not YAML. The message has the line, if it is known.
     """
     try:
-        return _expand(yaml.load(text, _Loader), [VALUES_MAX])  # noqa: S506, a SafeLoader
+        return _expand(yaml_limits.load(text, _Loader))
+    except yaml_limits.ExcessError as error:
+        raise ValueError(f"the document at line {first_line} {error.problem}") from None
     except yaml.MarkedYAMLError as error:
         line = f"line {first_line + error.problem_mark.line} " if error.problem_mark else ""
         what = " ".join(f"{error.context or ''} {error.problem or ''}".split())
         raise ValueError(f"{line}is not YAML: {what}") from None
-    except RecursionError:
-        raise ValueError(f"the document at line {first_line} is nested too deeply") from None
     # PyYAML passes invalid escapes and tagged values to functions that raise these errors.
     except (yaml.YAMLError, ValueError, OverflowError, LookupError, AttributeError) as error:
         what = " ".join(str(error).split())[:200]
         raise ValueError(f"the document at line {first_line} cannot be read: {what}") from None
 
 
-def _expand(value: object, remaining: list[int]) -> object:
+def _expand(value: object) -> object:
     # Without copies, a change of one container would also change those that are aliases of it.
-    remaining[0] -= 1
-    if remaining[0] < 0:
-        raise ValueError(f"it has more than {VALUES_MAX} values")
     if isinstance(value, dict):
-        return {key: _expand(item, remaining) for key, item in value.items()}
+        return {key: _expand(item) for key, item in value.items()}
     if isinstance(value, list):
-        return [_expand(item, remaining) for item in value]
+        return [_expand(item) for item in value]
     return value
 
 

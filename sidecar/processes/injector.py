@@ -9,7 +9,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock
+from sidecar import __version__, bounded_read, clock
 from sidecar.config.problem import ConfigError, Problem
 from sidecar.config.sections import Address, Proxy
 from sidecar.injector import config, template
@@ -62,7 +62,7 @@ async def run_injector(path: Path) -> None:
 
 def _read_template(path: Path) -> Template:
     try:
-        return template.load(path.read_text("utf-8"))
+        return template.load(bounded_read.CONFIGURATION.read(path).decode())
     except OSError as error:
         problem = f"cannot be read: {system_message(error)}"
     except ValueError as error:

@@ -28,7 +28,7 @@ def load_trust(path: Path) -> Trust:
         StartError: the document cannot be read or is invalid.
     """
     try:
-        return trust.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
+        return trust.parse(saved_text.read_signed(path), clock.now().wall)
     except OSError as error:
         raise StartError(f"trust document: {path}: {error.strerror}; set spec.trust.file") from None
     except ProtocolError as error:

@@ -20,8 +20,8 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from sidecar import saved_text
-from sidecar.config.credential_files import FILE_MAX_BYTES, TlsFiles
+from sidecar import bounded_read, saved_text
+from sidecar.config.credential_files import TlsFiles
 from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.expiry import Expiry, Kind, earliest_first
 
@@ -156,7 +156,7 @@ def _read_file(path: Path | None) -> Iterable[Validity]:
         return ()
     try:
         with path.open("rb") as file:
-            raw = file.read(FILE_MAX_BYTES)
+            raw = file.read(bounded_read.CREDENTIALS.max_bytes)
         # The text between certificates can have any encoding.
         text = b"\n".join(saved_text.filled_lines(raw)).decode("latin-1")
         return [parse_validity(base64.b64decode(body)) for body in _PEM.findall(text)]

@@ -31,16 +31,15 @@ def test_aliases_become_copies():
     ("text", "message"),
     [
         ("a: 1\nb: [", "line 12 is not YAML"),
-        ("a: &a [*a]", "nested too deeply|more than"),
+        ("a: &a [*a]", "line 11 nests more than 100 levels"),
         (
-            "a: &a [1, 2, 3, 4, 5]\nb: &b [*a, *a, *a, *a, *a]\nc: [*b, *b, *b]",
-            "more than 99 values",
+            f"a: &a [{'1,' * 50}]\nb: &b [{'*a,' * 50}]\nc: [{'*b,' * 50}]",
+            "line 11 has aliases that expand to too large a document",
         ),
         ("a: !!python/name:os.getcwd", "line 11 is not YAML"),
         ("a: !!int x", "line 11 cannot be read"),
     ],
 )
-def test_a_document_that_cannot_be_read_is_an_error_with_its_line(text, message, monkeypatch):
-    monkeypatch.setattr(manifest_yaml, "VALUES_MAX", 99)
+def test_a_document_that_cannot_be_read_is_an_error_with_its_line(text, message):
     with pytest.raises(ValueError, match=message):
         manifest_yaml.load(text, first_line=11)

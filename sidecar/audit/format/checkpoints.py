@@ -9,7 +9,7 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file
+from sidecar import atomic_file, bounded_read
 from sidecar.audit.format import segments
 from sidecar.core.instant import WallMs
 from sidecar.core.log import checkpoint, cosignature, note
@@ -139,7 +139,7 @@ def parse_vkey(raw: bytes) -> NoteKey:
 
 def _read(path: Path) -> bytes | None:
     try:
-        with path.open("rb") as file:
+        with bounded_read.open_regular(path) as file:
             # one byte more than permitted, so that the parser notices an oversized file
             return file.read(note.MAX_BYTES + 1)
     except FileNotFoundError:

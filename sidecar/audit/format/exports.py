@@ -15,6 +15,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from sidecar import bounded_read
 from sidecar.core.log import checkpoint, note, record, tiles
 from sidecar.core.log.tiles import ENTRIES, LENGTH_BYTES, WIDTH
 from sidecar.core.reason import ProtocolError, Reason
@@ -53,7 +54,7 @@ def has_tiles(folder: Path) -> bool:
 def claimed_size(folder: Path) -> int:
     """Return the size in the unverified checkpoint; without one, that of the existing bundles."""
     try:
-        with (folder / _CHECKPOINT).open("rb") as file:
+        with bounded_read.open_regular(folder / _CHECKPOINT) as file:
             return checkpoint.parse(note.unverified_text(file.read(note.MAX_BYTES + 1))).size
     except (FileNotFoundError, ProtocolError):
         existing = _existing(folder, folder / TILE / ENTRIES)
@@ -135,7 +136,7 @@ def files(folder: Path) -> list[Path]:
 
 
 def _read(path: Path) -> bytes:
-    with path.open("rb") as file:
+    with bounded_read.open_regular(path) as file:
         # one byte more than permitted, so that an oversized file does not look complete
         return file.read(min(path.stat().st_size, BUNDLE_MAX_BYTES + 1))
 

@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeVar
 
+from sidecar import bounded_read
 from sidecar.core import canonical
 from sidecar.core.canonical import Count, Json, Sha256, Strict
 from sidecar.core.log import record
@@ -148,7 +149,7 @@ def encode(start: LogStart) -> bytes:
 def read_raw(folder: Path) -> bytes | None:
     """Return the unverified content of the file, or None if nothing was pruned."""
     try:
-        with (folder / BASE).open("rb") as file:
+        with bounded_read.open_regular(folder / BASE) as file:
             # one byte more than permitted, so that the parser notices an oversized file
             return file.read(MAX_BYTES + 1)
     except FileNotFoundError:

@@ -25,7 +25,7 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-from sidecar import atomic_file
+from sidecar import atomic_file, bounded_read
 from sidecar.audit.format import exports, log_start
 from sidecar.core.log.record import MAX_BYTES
 from sidecar.core.reason import ProtocolError, Reason
@@ -235,7 +235,7 @@ def read(path: Path, start: int) -> Iterator[bytes]:
     The last line may have no newline (a torn write), and neither has a line longer than a record
     may be.
     """
-    with path.open("rb", buffering=READ_BYTES) as file:
+    with bounded_read.open_regular(path, READ_BYTES) as file:
         file.seek(start)
         while line := file.readline(LINE_MAX):
             yield line
@@ -311,7 +311,7 @@ def read_torn_write(path: Path, offset: int) -> TornWrite | None:
         offset: Start of the line; bytes.
     """
     digest, size = hashlib.sha256(), 0
-    with path.open("rb") as file:
+    with bounded_read.open_regular(path) as file:
         file.seek(offset)
         while piece := file.read(READ_BYTES):
             if b"\n" in piece:

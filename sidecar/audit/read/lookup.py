@@ -11,6 +11,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from sidecar import bounded_read
 from sidecar.audit.format import exports, segments
 from sidecar.core.reason import ProtocolError, Reason
 
@@ -37,7 +38,7 @@ def lines_between(folder: Path, first: int, end: int) -> Iterator[bytes]:
     paths = segments.find(folder)
     start = max(0, bisect.bisect_right(paths, first, key=_first_index) - 1)
     for path in paths[start:]:
-        with path.open("rb") as file:
+        with bounded_read.open_regular(path) as file:
             _seek_record(file, first, path.stat().st_size)
             while line := file.readline(segments.LINE_MAX):
                 if _index(line) >= end:
@@ -46,7 +47,7 @@ def lines_between(folder: Path, first: int, end: int) -> Iterator[bytes]:
 
 
 def _first_index(path: Path) -> int:
-    with path.open("rb") as file:
+    with bounded_read.open_regular(path) as file:
         return _index(file.readline(segments.LINE_MAX))
 
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from sidecar import bounded_read
 from sidecar.audit_report.filing.layout import SUMS
 
 LINE_MAX_BYTES = 4096
@@ -27,7 +28,7 @@ def file_names(folder: Path, prefix: str = "") -> Iterator[str]:
 
 def digest_of(file: Path) -> str:
     """Return the SHA-256 digest of a file, hex."""
-    with file.open("rb") as stream:
+    with bounded_read.open_regular(file) as stream:
         return hashlib.file_digest(stream, "sha256").hexdigest()
 
 
@@ -48,7 +49,7 @@ def read(folder: Path) -> dict[str, str]:
         OSError: the list cannot be read.
     """
     digests = {}
-    with (folder / SUMS).open("rb") as sums:
+    with bounded_read.open_regular(folder / SUMS) as sums:
         for number, line in enumerate(iter(lambda: sums.readline(LINE_MAX_BYTES), b""), 1):
             found = _LINE.fullmatch(line)
             if found is None:

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.audit.read import journal_set
 from sidecar.audit_report import governance
 from sidecar.audit_report.filing import layout, stored
@@ -70,7 +70,7 @@ def copy(inputs: Inputs, logs: Sequence[Path], to: Path, progress: Progress) -> 
     """Copy the inputs, and the logs that `find_logs` has returned, to an empty folder."""
     for name, file in ((layout.TRUST, inputs.trust), (layout.CONFORMANCE, inputs.conformance)):
         if file is not None:
-            (to / name).write_bytes(saved_text.compact_json(file.read_bytes()))
+            (to / name).write_bytes(saved_text.compact_json(bounded_read.RESULTS.read(file)))
     for number, path in enumerate(inputs.governance, 1):
         progress(f"copying governance folder {number} of {len(inputs.governance)}")
         governance.open_folder(path).copy(to / layout.GOVERNANCE / str(number))

@@ -5,7 +5,7 @@ from typing import TypeVar
 
 import msgspec
 
-from sidecar import escape, file_kind, saved_text
+from sidecar import bounded_read, escape, file_kind, saved_text
 from sidecar.audit.format import log_folders
 from sidecar.audit_report import governance
 from sidecar.audit_report.filing import layout
@@ -37,7 +37,7 @@ def read_bytes(file: Path, max_bytes: int) -> bytes:
     """
     if file.stat().st_size > max_bytes or not file.is_file():
         raise ReportError(f"{file}: expected a regular file of at most {max_bytes >> 20} MiB")
-    return file.read_bytes()
+    return bounded_read.Limit("this file of a report", max_bytes).read(file)
 
 
 def read_json(file: Path, kind: type[T]) -> T:

@@ -15,6 +15,7 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
+from sidecar import bounded_read
 from sidecar.authority import state_file
 from sidecar.authority.instances import day_list
 from sidecar.core import canonical, envelope
@@ -147,8 +148,8 @@ class GovernanceFolder:
 
 def _read(file: Path, max_bytes: int) -> bytes | None:
     try:
-        return file.read_bytes() if file.is_file() and file.stat().st_size <= max_bytes else None
-    except FileNotFoundError:  # a running authority has moved it
+        return bounded_read.Limit("this file", max_bytes).read(file) if file.is_file() else None
+    except (FileNotFoundError, bounded_read.TooLargeError):  # a running authority moves files
         return None
 
 

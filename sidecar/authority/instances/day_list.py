@@ -14,7 +14,7 @@ from typing import Annotated
 
 import msgspec
 
-from sidecar import signer
+from sidecar import bounded_read, signer
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Name, Sha256, Strict, Text
 from sidecar.core.envelope import KeyId, PublicKey
@@ -154,9 +154,10 @@ def read(path: Path, domain: str, keys: Mapping[KeyId, PublicKey]) -> tuple[DayL
         ProtocolError: none of the keys has signed it, or it is not the list that its name says.
         OSError: the file cannot be read.
     """
-    if path.stat().st_size > FILE_MAX_BYTES:
-        raise ProtocolError(Reason.OVERSIZE, "it is larger than a list can be")
-    sealed = envelope.parse(path.read_bytes(), MAX_BYTES)
+    with bounded_read.open_regular(path) as file:
+        if path.stat().st_size > FILE_MAX_BYTES:
+            raise ProtocolError(Reason.OVERSIZE, "it is larger than a list can be")
+        sealed = envelope.parse(file.read(FILE_MAX_BYTES), MAX_BYTES)
     if sealed.payload_type != PAYLOAD_TYPE:
         raise ProtocolError(Reason.TYPE_CONFUSION, "it is not a list of instances")
     if not envelope.signed_by(sealed, keys):

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import click
 
+from sidecar import bounded_read
 from sidecar.audit.format import segments
 from sidecar.audit.read import journal_set
 from sidecar.audit.store import listing
@@ -98,13 +99,13 @@ def _data_files(log: Path) -> list[Path]:
 
 def _add_log(archive: tarfile.TarFile, log: Path, name: Path) -> None:
     for path in (log / file for file in journal_set.SMALL_FILES):
-        if path.exists():
-            content = path.read_bytes()
+        if path.is_file():
+            content = bounded_read.BESIDE_LOG.read(path)
             archive.addfile(_entry(name / path.name, path, len(content)), io.BytesIO(content))
     # From the newest to the oldest: a segment is complete as soon as the next one has a record.
     sizes = {path: path.stat().st_size for path in reversed(_data_files(log))}
     for path in sorted(sizes):
-        with path.open("rb") as file:
+        with bounded_read.open_regular(path) as file:
             archive.addfile(_entry(name / path.relative_to(log), path, sizes[path]), file)
 
 

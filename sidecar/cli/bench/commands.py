@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 import click
 import uvloop
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.bench import discovery, session
 from sidecar.cli.bench.client import Side
 from sidecar.cli.bench.comparison import PAIRS_FOR_P99, PAIRS_MIN
@@ -143,7 +143,7 @@ def _sides(
 def _read_body(file: Path | None, headers: dict[str, str]) -> object:
     if file is None:
         return None
-    raw = file.read_bytes()
+    raw = bounded_read.REQUEST_BODY.read(file)
     if "json" not in headers.get("content-type", "json").lower():
         return raw
     try:

@@ -9,9 +9,8 @@ from typing import Any
 import yaml
 
 from sidecar.cli.check.finding import Finding
+from sidecar.config.as_written import yaml_limits
 
-VALUES_MAX = 2_000_000  # in one document, with its aliases expanded
-DEPTH_MAX = 100
 _SPACE = re.compile(r"\s*")
 
 
@@ -182,26 +181,27 @@ _Loader.add_multi_constructor("", lambda loader, _tag, node: _as_written(loader,
 
 def _parse_yaml(text: str) -> Iterator[tuple[int, object]]:
     try:
+        yaml_limits.check(text)
         for node in yaml.compose_all(text, _Loader):
-            _check_size(node)  # before merge keys are resolved, which copies
             yield node.start_mark.line + 1, _Loader("").construct_document(node)
+    except yaml_limits.ExcessError as error:
+        line = f" (line {error.problem_mark.line + 1})" if error.problem_mark else ""
+        raise ValueError(f"it {error.problem}{line}") from None
     except yaml.MarkedYAMLError as error:
         line = f"line {error.problem_mark.line + 1}: " if error.problem_mark else ""
         raise ValueError(f"{line}{error.problem}") from None
-    except (yaml.YAMLError, LookupError) as error:
+    except (yaml.YAMLError, LookupError, OverflowError) as error:
         raise ValueError(" ".join(str(error).split())) from None
 
 
 def _check_size(root: object) -> None:
-    """Refuse aliases that contain themselves or multiply, so that checks may walk a document."""
+    """Refuse a document that is too large or too deep for the checks, which walk it."""
     waiting, count = [(root, 0)], 0
     while waiting:
         value, depth = waiting.pop()
         count += 1
-        if count > VALUES_MAX or depth > 2 * DEPTH_MAX:
+        if count > yaml_limits.VALUES_MAX or depth > 2 * yaml_limits.DEPTH_MAX:
             raise ValueError("it is too large or nested too deeply")
-        if isinstance(value, yaml.CollectionNode):
-            value = value.value
         if isinstance(value, dict | list | tuple):
             inner = value.values() if isinstance(value, dict) else value
             waiting += [(one, depth + 1) for one in inner]

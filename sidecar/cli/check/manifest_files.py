@@ -5,12 +5,11 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.check.finding import Finding
 from sidecar.cli.check.inventory import Document, Inventory, Text, parse, tables_at, text_at
 
 STANDARD_INPUT = Path("-")
-FILE_BYTES_MAX = 16 * 1024 * 1024
 _SUFFIXES = (".yaml", ".yml", ".json")
 _KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _SKIPPED_FOLDERS = (".git", ".hg", ".venv", ".terraform", "node_modules", "__pycache__")
@@ -100,13 +99,12 @@ def _paths(folder: Path, names: object) -> list[Path]:
 
 
 def _read_text(file: Path) -> str:
-    if file == STANDARD_INPUT:
-        raw = sys.stdin.buffer.read(FILE_BYTES_MAX + 1)
-    else:
-        with file.open("rb") as stream:
-            raw = stream.read(FILE_BYTES_MAX + 1)
-    if len(raw) > FILE_BYTES_MAX:
-        raise ValueError(f"it is larger than {FILE_BYTES_MAX // 1024 // 1024} MiB")
+    limit = bounded_read.KUBERNETES
+    try:
+        is_piped = file == STANDARD_INPUT
+        raw = limit.read_stream(sys.stdin.buffer, str(file)) if is_piped else limit.read(file)
+    except bounded_read.TooLargeError as error:
+        raise ValueError(f"it {error.strerror}") from None
     try:
         text = saved_text.decode(raw)
     except UnicodeDecodeError:

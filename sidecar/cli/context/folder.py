@@ -14,9 +14,10 @@ from typing import Literal
 import msgspec
 import yaml
 
-from sidecar import atomic_file, saved_text
+from sidecar import atomic_file, bounded_read, saved_text
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.config.as_written import yaml_limits
 
 NAME = ".epochgate"
 FILE = "context.yaml"
@@ -98,7 +99,8 @@ def read(folder: Path) -> Context:
     """
     file = folder / FILE
     try:
-        settings = msgspec.convert(yaml.safe_load(saved_text.decode(file.read_bytes())), Settings)
+        text = saved_text.decode(bounded_read.CONFIGURATION.read(file))
+        settings = msgspec.convert(yaml_limits.load(text), Settings)
     except (FileNotFoundError, NotADirectoryError):
         problem = "does not exist; `epochgate up` and `epochgate init` create a context"
     except (ValueError, yaml.YAMLError, msgspec.ValidationError) as error:

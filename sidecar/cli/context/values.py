@@ -112,7 +112,7 @@ class Values:
     @cached_property
     def _unverified_trust(self) -> trust.TrustBody | None:
         try:
-            return trust.parse_unverified(saved_text.compact_json(self.trust_file.read_bytes()))
+            return trust.parse_unverified(saved_text.read_signed(self.trust_file))
         except (OSError, ProtocolError):
             return None  # the command verifies the document, and says what is wrong
 

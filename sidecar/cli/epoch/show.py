@@ -166,7 +166,7 @@ def _read_entries(
 
 
 def _read_epoch(file: Path, trust: Trust) -> Epoch:
-    raw = saved_text.compact_json(file.read_bytes())
+    raw = saved_text.read_signed(file)
     try:
         return object_signer.open_epoch(raw, trust, clock.now().wall)
     except ProtocolError as error:

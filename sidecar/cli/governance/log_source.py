@@ -6,6 +6,7 @@ import urllib.error
 from collections.abc import Callable
 from pathlib import Path
 
+from sidecar import bounded_read
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import tlog_client
 from sidecar.authority.evidence.folder import LOG
@@ -32,7 +33,7 @@ def folder_source(folder: Path) -> tlog_client.Fetch:
 
     def fetch(path: str) -> bytes:
         try:
-            with (folder / path).open("rb") as file:
+            with bounded_read.open_regular(folder / path) as file:
                 return _read_limited(path, file.read)
         except (FileNotFoundError, NotADirectoryError):
             hint = "use the folder STATE/governance/tiles of an authority, or a copy of it"

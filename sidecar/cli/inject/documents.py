@@ -7,12 +7,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.injector import manifest_yaml
 
-MAX_BYTES = 64 * 1024 * 1024
 STANDARD_INPUT = Path("-")
 
 _START = re.compile(r"^(?=---(?:\s|\Z))", re.MULTILINE)
@@ -50,12 +49,12 @@ def read(path: Path) -> list[Document]:
 
     Raises:
         CliError: The file is neither YAML nor JSON.
-        OSError: The file cannot be read.
+        OSError: The file cannot be read, or it is too large.
     """
     if path == STANDARD_INPUT:
-        return parse(sys.stdin.buffer.read(MAX_BYTES + 1), "standard input")
-    with path.open("rb") as file:
-        return parse(file.read(MAX_BYTES + 1), str(path))
+        name = "standard input"
+        return parse(bounded_read.KUBERNETES.read_stream(sys.stdin.buffer, name), name)
+    return parse(bounded_read.KUBERNETES.read(path), str(path))
 
 
 def parse(raw: bytes, source: str) -> list[Document]:
@@ -64,10 +63,6 @@ def parse(raw: bytes, source: str) -> list[Document]:
     Raises:
         CliError: The content is neither YAML nor JSON.
     """
-    if len(raw) > MAX_BYTES:
-        raise CliError(
-            f"{source}: is larger than {MAX_BYTES >> 20} MiB; split it", console.BAD_DATA
-        )
     try:
         text = saved_text.decode(raw)
         return _json_documents(text, source) or _yaml_documents(text, source)

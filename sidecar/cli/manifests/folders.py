@@ -50,7 +50,7 @@ def _may_be(file: Path, kinds: Sequence[str]) -> bool:
     if found in file_kind.YAML_KINDS:
         return found in (file_kind.BY_NAME[kind] for kind in kinds)
     try:
-        kind, root, _ = manifest.parse(file, file.read_bytes())
+        kind, root, _ = manifest.parse(file, manifest.read_file(file))
     except ResourceError:
         return True
     if kind in file_kind.BY_NAME:

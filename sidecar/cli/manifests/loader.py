@@ -18,7 +18,7 @@ from sidecar.cli.manifests import policy as policy_file
 from sidecar.cli.manifests import profile as profile_file
 from sidecar.cli.manifests import routes as routes_file
 from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.config.problem import Problem
+from sidecar.config.problem import Problem, first_problems
 from sidecar.config.yaml_document import Node, Table
 from sidecar.core import canonical
 from sidecar.core.reason import ProtocolError
@@ -82,7 +82,7 @@ def load(path: Path, wanted: str | None = None, *, maybe_signed: bool = False) -
     """
     kind, raw, problems = _load(path, wanted, outer=True)
     if problems and not maybe_signed:
-        raise ResourceError(problems)
+        raise ResourceError(first_problems(problems))
     return kind, raw
 
 
@@ -93,7 +93,7 @@ def built_kind(raw: bytes) -> str | None:
 
 def _load(path: Path, wanted: str | None, *, outer: bool) -> tuple[str, bytes, list[Problem]]:
     manifest.refuse_other_kind(path, *(KINDS if wanted is None else (wanted,)))
-    saved = path.read_bytes()
+    saved = manifest.read_file(path)
     raw = saved_text.compact_json(saved)
     built = built_kind(raw)
     if built is not None:

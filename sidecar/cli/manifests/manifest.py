@@ -4,7 +4,8 @@ Rules:
 
 * Nothing is ignored: unknown keys, duplicate keys and values of another type are problems. If a
   misspelt key were ignored, its author would rely on a rule that does not exist.
-* All problems of a file are reported at once, each with its line, its column and the correction.
+* The problems of a file are reported at once, each with its line, its column and the correction.
+  Reading ends when there are more than `PROBLEMS_MAX`.
 """
 
 import difflib
@@ -13,11 +14,11 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import file_kind
+from sidecar import bounded_read, file_kind
 from sidecar.cli.output import console as text
 from sidecar.config import units, yaml_document
 from sidecar.config.as_written import spellings
-from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem, first_problems
 from sidecar.config.yaml_document import Items, Node, Scalar, Table
 from sidecar.core.canonical import Name
 
@@ -25,9 +26,6 @@ API_VERSION = "epochgate.io/v1alpha1"
 
 # The pattern of `canonical.Name` in words.
 NAME_RULE = "lower-case letters, digits, ., _ and -, at most 63, beginning with a letter or digit"
-
-# Signed objects have at most 1 MiB; their YAML form may need more for comments and white space.
-MAX_BYTES = 8 * 1024 * 1024
 
 _SHOWN_MAX = 80  # characters of a rejected value in a message
 
@@ -67,15 +65,21 @@ class ManifestReader:
         self.lines = tuple(text.split("\n"))
 
     def add_problem(self, origin: str, path: str, message: str) -> None:
-        """Add a problem, unless it was added before; `origin` is the place, as in `Node.origin`."""
+        """Add a problem, unless it was added before; `origin` is the place, as in `Node.origin`.
+
+        Raises:
+            ResourceError: The file has more problems than are reported.
+        """
         problem = Problem(path, message, origin)
         if problem not in self.problems:
             self.problems.append(problem)
+        if len(self.problems) > PROBLEMS_MAX:
+            self.raise_problems()
 
     def raise_problems(self) -> None:
         """Raise ResourceError if there are problems."""
         if self.problems:
-            raise ResourceError(sorted(self.problems, key=_in_file_order))
+            raise ResourceError(first_problems(sorted(self.problems, key=_in_file_order)))
 
     def mapping(
         self, node: Node | None, path: str, required: Sequence[str], optional: Sequence[str] = ()
@@ -214,6 +218,19 @@ class ManifestReader:
         return default
 
 
+def read_file(path: Path) -> bytes:
+    """Return the content of a manifest.
+
+    Raises:
+        ResourceError: The file is larger than a manifest can be.
+        OSError: The file cannot be read.
+    """
+    try:
+        return bounded_read.MANIFEST.read(path)
+    except bounded_read.TooLargeError as error:
+        raise ResourceError([Problem("", str(error.strerror), str(path))]) from None
+
+
 def parse(path: Path, raw: bytes) -> tuple[str, Node, ManifestReader]:
     """Parse one manifest.
 
@@ -227,7 +244,7 @@ def parse(path: Path, raw: bytes) -> tuple[str, Node, ManifestReader]:
     try:
         source = yaml_document.decode(raw, str(path))
         reader = ManifestReader(source)
-        root = yaml_document.parse(source, str(path), reader.problems, MAX_BYTES)
+        root = yaml_document.parse(source, str(path), reader.problems, len(source))
     except ConfigError as error:
         raise ResourceError(error.problems) from None
     kind = root.items.get("kind") if isinstance(root, Table) else None

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from sidecar import file_kind, saved_text
+from sidecar import bounded_read, file_kind, saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE
@@ -69,7 +69,7 @@ def read_log_keys(keys: Sequence[str], key_file: Path | None) -> list[NoteKey]:
         raise click.UsageError("use --key or --key-file, not both")
     try:
         if key_file is not None:
-            lines = saved_text.filled_lines(key_file.read_bytes()) or [b""]
+            lines = saved_text.filled_lines(bounded_read.PUBLIC_KEYS.read(key_file)) or [b""]
             return [checkpoints.parse_vkey(line) for line in lines]
         return [note.parse_key(key.strip()) for key in keys]
     except ProtocolError as error:

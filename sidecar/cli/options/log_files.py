@@ -9,13 +9,16 @@ import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import IO, cast
+from typing import IO, Any, cast
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.output.console import BAD_DATA, CliError
 
 STANDARD_INPUT = Path("-")
+LINE_MAX_BYTES = 4 * bounded_read.MIB  # in a pipe, a device or a compressed file
+EXPANSION_MAX = 500  # logs shrink to between a fifth and a hundredth
 
+_SMALL_BYTES = 8 * 1024  # a smaller compressed file may expand as far as one of this size
 _MAGIC_BYTES = 6
 _ARCHIVES = {b"\x28\xb5\x2f\xfd": ("zstd", "zstdcat"), b"PK\x03\x04": ("zip", "unzip -p")}
 
@@ -36,7 +39,12 @@ def open_text(path: Path, place: str, piped: str) -> Iterator[IO[str]]:
         with ExitStack() as opened:
             is_piped = path == STANDARD_INPUT
             raw = sys.stdin.buffer if is_piped else opened.enter_context(path.open("rb"))
-            content = _decompressed(opened.enter_context(_peekable(raw)), place, piped)
+            source = _CountedStream(raw)
+            saved = opened.enter_context(io.BufferedReader(source))
+            content = _decompressed(saved, place, piped)
+            # A plain file ends, and logrotate can leave any number of zeros in its first line.
+            if content is not saved or is_piped or not path.is_file():
+                content = io.BufferedReader(_LimitedStream(content, source, piped))
             encoding = saved_text.encoding_of(content.peek(4)[:4])
             errors = "surrogateescape" if encoding == "utf-8" else "replace"
             yield opened.enter_context(io.TextIOWrapper(content, encoding, errors))
@@ -47,7 +55,47 @@ def open_text(path: Path, place: str, piped: str) -> Iterator[IO[str]]:
         raise CliError(f"{place}: {error.strerror or error}", BAD_DATA) from None
 
 
-def _peekable(stream: IO[bytes] | io.BufferedIOBase) -> io.BufferedReader:
+class _CountedStream(io.RawIOBase):
+    def __init__(self, stream: IO[bytes] | io.BufferedIOBase) -> None:
+        self._stream = stream
+        self.read_bytes = 0
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:  # noqa: ANN401, any writable buffer
+        piece = self._next_piece(len(buffer))
+        buffer[: len(piece)] = piece
+        self.read_bytes += len(piece)
+        return len(piece)
+
+    def _next_piece(self, size: int) -> bytes:
+        return self._stream.read(size)
+
+
+class _LimitedStream(_CountedStream):
+    """Refuses a line without an end, and compressed data that expands more than logs do."""
+
+    def __init__(self, content: io.BufferedReader, source: _CountedStream, piped: str) -> None:
+        super().__init__(content)
+        self._source, self._piped = source, piped
+        self._line_bytes = 0
+
+    def _next_piece(self, size: int) -> bytes:
+        piece = super()._next_piece(size)
+        self._line_bytes = 0 if b"\n" in piece else self._line_bytes + len(piece)
+        if self._line_bytes > LINE_MAX_BYTES:
+            longest = bounded_read.show_size(LINE_MAX_BYTES)
+            raise OSError(f"has a line longer than {longest}; check that this is a log")
+        if self.read_bytes > EXPANSION_MAX * max(self._source.read_bytes, _SMALL_BYTES):
+            raise OSError(
+                f"expands to more than {EXPANSION_MAX} times its size; if it is a log, decompress "
+                f"it and pipe it into {self._piped}"
+            )
+        return piece
+
+
+def _peekable(stream: io.BufferedIOBase) -> io.BufferedReader:
     return io.BufferedReader(cast("io.RawIOBase", stream))
 
 

@@ -137,7 +137,7 @@ def load_trust(path: Path) -> Trust:
         CliError: the file is no valid trust document.
     """
     try:
-        return trust_object.parse(saved_text.compact_json(path.read_bytes()), clock.now().wall)
+        return trust_object.parse(saved_text.read_signed(path), clock.now().wall)
     except ProtocolError as error:
         problem = mismatch(path, FileKind.TRUST) or f"{error}; get a fresh copy"
         raise CliError(f"trust document: {path}: {problem}", console.VERIFICATION_FAILED) from None

@@ -7,7 +7,7 @@ from typing import Any, TypeVar
 
 import click
 
-from sidecar import file_kind, saved_text
+from sidecar import bounded_read, file_kind, saved_text
 from sidecar.audit.subjects import digest, key_check
 from sidecar.audit.subjects.digest import KeyedDigest, Kind
 from sidecar.audit.subjects.key_check import KeyCheck, OtherKeyError
@@ -22,7 +22,6 @@ from sidecar.file_kind import FileKind
 
 F = TypeVar("F", bound=Callable[..., object])
 
-KEY_FILE_MAX_BYTES = 4096
 
 DIGEST_KEYS = click.option(
     "--digest-key", "digest_keys", type=EXISTING_FILE, multiple=True,
@@ -113,8 +112,7 @@ def check_keys(
 
 
 def _read_key(path: Path) -> bytes:
-    with path.open("rb") as file:
-        raw = file.read(KEY_FILE_MAX_BYTES)
+    raw = bounded_read.SECRET.read(path)
     try:
         return audit_policy.parse_key(b"".join(saved_text.filled_lines(raw)))
     except ProtocolError as error:

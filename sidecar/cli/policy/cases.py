@@ -105,7 +105,7 @@ def load(
         ResourceError: with everything that is wrong with the file.
         OSError: A file cannot be read.
     """
-    raw = path.read_bytes()
+    raw = manifest.read_file(path)
     if file_kind.recognize(path) in file_kind.YAML_KINDS - {FileKind.CASES}:
         return None
     manifest.refuse_other_kind(path, KIND)
@@ -152,9 +152,10 @@ def run(suite: Suite) -> list[Result]:
 
 def undecided_rules(suites: Sequence[Suite], results: Sequence[Result]) -> list[tuple[Path, str]]:
     """Return the file and name of each rule that decided no test case."""
-    used = {(result.policy.resolve(), result.actual.rule) for result in results}
+    real = {file: file.resolve() for suite in suites for file, _ in suite.policies}
+    used = {(real[result.policy], result.actual.rule) for result in results}
     rules = {
-        (file.resolve(), rule.name): (file, rule.name)
+        (real[file], rule.name): (file, rule.name)
         for suite in suites
         for file, compiled in suite.policies
         for rule in compiled.rules

@@ -51,10 +51,14 @@ def measure(suites: Sequence[Suite]) -> list[Coverage]:
     for suite in suites:
         for file, compiled in suite.policies:
             items = coverages.setdefault(file.resolve(), Coverage(file)).items
-            for item in _items(Trace(compiled, in_parts=False).body):
+            traces = {compiled.workload: (compiled, Trace(compiled, in_parts=False))}
+            for item in _items(traces[compiled.workload][1].body):
                 items.setdefault(item, False)
             for case in suite.cases:
-                items.update(dict.fromkeys(_covered(compiled, suite, case), True))
+                if (workload := case.fixture.workload) not in traces:
+                    other = policy.parse(compiled.raw, workload)
+                    traces[workload] = other, Trace(other, in_parts=False)
+                items.update(dict.fromkeys(_covered(*traces[workload], suite, case), True))
     return list(coverages.values())
 
 
@@ -91,15 +95,12 @@ def _both(rule: str, what: str, name: str) -> Iterator[Item]:
     yield (rule, what, f"{name} is false")
 
 
-def _covered(compiled: Policy, suite: Suite, case: Case) -> Iterator[Item]:
+def _covered(compiled: Policy, trace: Trace, suite: Suite, case: Case) -> Iterator[Item]:
     fixture = case.fixture
-    if fixture.workload != compiled.workload:
-        compiled = policy.parse(compiled.raw, fixture.workload)
     decision = cases.summarize(cases.decide_fixture(compiled, suite.routes, fixture))
     if reason_without_rules(compiled, suite.routes, fixture, decision):
         return
-    trace = Trace(compiled, in_parts=False)
-    for step in trace.steps(context_of(compiled, suite.routes, fixture)):
+    for step in trace.steps_on_path(context_of(compiled, suite.routes, fixture)):
         if step.outcome is Outcome.DECIDES:
             yield (step.rule.name, "decides", "")
         names = _clause_names(step.rule)

@@ -93,7 +93,7 @@ def schema(kind: str | None) -> None:
 
 def _text(file: Path) -> str:
     try:
-        return yaml_document.decode(file.read_bytes(), str(file))
+        return yaml_document.decode(manifest.read_file(file), str(file))
     except ConfigError as error:
         raise ResourceError(error.problems) from None
 

@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import click
 
-from sidecar import file_kind
+from sidecar import bounded_read, file_kind
 from sidecar.cli.manifests.case import KIND, read_fixture
 from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.manifests.manifest import ManifestReader, ResourceError, suggest
@@ -118,7 +118,8 @@ def _parsed(file: Path) -> Node:
             f"-f: {file}: is {found.title}, not a request{hint}", console.BAD_DATA
         )
     try:
-        return yaml_document.parse(yaml_document.decode(file.read_bytes(), str(file)), str(file))
+        raw = bounded_read.CONFIGURATION.read(file)
+        return yaml_document.parse(yaml_document.decode(raw, str(file)), str(file))
     except ConfigError as error:
         raise ResourceError(error.problems) from None
 

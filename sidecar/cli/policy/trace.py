@@ -4,9 +4,10 @@ The trace follows `core/rules/policy.py` step by step. It explains decisions and
 callers compare its last step with the result of `decide`.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
+from functools import cached_property
 
 from sidecar.cli.policy import expression_values
 from sidecar.cli.policy.cases import Expected
@@ -127,8 +128,20 @@ class Trace:
 
     def steps(self, context: EvaluationContext) -> list[Step]:
         """Return a step for every rule up to the deciding one, or for all rules if none decides."""
+        return self._steps(self.body.rules, context)
+
+    def steps_on_path(self, context: EvaluationContext) -> list[Step]:
+        """Return the same steps as `steps`, but only of rules whose paths match the request."""
+        matching = self._paths.candidates(context.head.path)
+        return self._steps((self.body.rules[index] for index in matching), context)
+
+    @cached_property
+    def _paths(self) -> PathIndex:
+        return PathIndex([[path.encode() for path in rule.paths] for rule in self.body.rules])
+
+    def _steps(self, rules: Iterable[RuleBody], context: EvaluationContext) -> list[Step]:
         steps: list[Step] = []
-        for rule in self.body.rules:
+        for rule in rules:
             steps.append(self._step(rule, context))
             if steps[-1].outcome is not Outcome.PASSED_OVER:
                 break

@@ -27,7 +27,7 @@ def read_draft(path: Path) -> Draft:
         CliError: the file is neither.
     """
     try:
-        return trust_draft.read(saved_text.compact_json(path.read_bytes()))
+        return trust_draft.read(saved_text.read_signed(path))
     except ProtocolError as error:
         problem = file_kind.mismatch(path, FileKind.DRAFT, FileKind.TRUST) or (
             f"is neither a draft nor a trust document ({error}); give a file that a command such "
@@ -57,7 +57,7 @@ def save_versions(documents: Sequence[Trust], folder: Path) -> list[Path]:
     paths = []
     for document in documents:
         path = folder / f"trust-{document.version}.json"
-        if path.exists() and saved_text.compact_json(path.read_bytes()) != document.raw:
+        if path.exists() and saved_text.read_signed(path) != document.raw:
             path = folder / f"trust-{document.version}-{document.sha256[:16]}.json"
         atomic_file.replace(path, document.raw, MODE)
         paths.append(path)

@@ -239,7 +239,7 @@ def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
 
 def _epoch_mark(path: Path, current: Trust, now: WallMs) -> Mark:
     try:
-        epoch = open_epoch(saved_text.compact_json(path.read_bytes()), current, now)
+        epoch = open_epoch(saved_text.read_signed(path), current, now)
     except ProtocolError as error:
         problem = file_kind.mismatch(path, file_kind.FileKind.EPOCH)
         problem = problem or f"{error}; see: epochgate explain {error.reason.code}"

@@ -3,7 +3,7 @@
 import itertools
 from pathlib import Path
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.manifests import loader
 from sidecar.cli.output import console, questions
 from sidecar.cli.output.console import CliError
@@ -109,6 +109,6 @@ def _keep_copy(file: Path) -> None:
 
 def _read(file: Path) -> str:
     try:
-        return saved_text.decode(file.read_bytes())
+        return saved_text.decode(bounded_read.MANIFEST.read(file))
     except ValueError as error:
         raise CliError(f"{file}: {error}", console.CONFIGURATION) from None

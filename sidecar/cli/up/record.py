@@ -4,7 +4,7 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import atomic_file, saved_text
+from sidecar import atomic_file, bounded_read, saved_text
 from sidecar.cli.output.console import CONFIGURATION, CliError
 
 FILE = "up.json"
@@ -44,7 +44,8 @@ def load(folder: Path) -> Record:
         CliError: the file is damaged.
     """
     try:
-        return msgspec.json.decode(saved_text.decode((folder / FILE).read_bytes()), type=Record)
+        raw = bounded_read.CONFIGURATION.read(folder / FILE)
+        return msgspec.json.decode(saved_text.decode(raw), type=Record)
     except FileNotFoundError:
         return Record()
     except (ValueError, msgspec.DecodeError) as error:

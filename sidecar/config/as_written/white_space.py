@@ -5,12 +5,12 @@ import re
 import yaml
 from yaml.scanner import ScannerError
 
-_NO_BREAK_SPACE = "\xa0"  # text that was copied from a web page or a chat has them
+NO_BREAK_SPACE = "\xa0"  # text that was copied from a web page or a chat has them
 
 
 def hint(text: str) -> str:
     """Return the end of a syntax error's message, if a no-break space may be the cause."""
-    found = re.search(f"[:-]{_NO_BREAK_SPACE}", text)
+    found = re.search(f"[:-]{NO_BREAK_SPACE}", text)
     if found is None:
         return ""
     line = text.count("\n", 0, found.start()) + 1
@@ -26,10 +26,10 @@ class TabTolerantLoader(yaml.SafeLoader):
             super().scan_to_next_token()
             first = self.buffer[self.pointer]
             indents = self.allow_simple_key and not self.flow_level
-            if first != "\t" and not (first == _NO_BREAK_SPACE and self._begins_line()):
+            if first != "\t" and not (first == NO_BREAK_SPACE and self._begins_line()):
                 return
             end = self.pointer
-            while self.buffer[end] in f" \t{_NO_BREAK_SPACE}":
+            while self.buffer[end] in f" \t{NO_BREAK_SPACE}":
                 end += 1
             if indents and self.buffer[end] not in "#\r\n\0":
                 name = "a tab" if first == "\t" else "a no-break space (U+00A0)"

@@ -25,7 +25,7 @@ def read(path: Path) -> dict[str, int]:
         ValueError: The file cannot be read or is not a trust document.
     """
     try:
-        unverified = trust.parse_unverified(saved_text.compact_json(path.read_bytes()))
+        unverified = trust.parse_unverified(saved_text.read_signed(path))
     except OSError as error:
         raise ValueError(f"{path}: cannot be read: {error.strerror}") from None
     except ProtocolError as error:

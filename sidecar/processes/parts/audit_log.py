@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import __version__, atomic_file, clock, saved_text, signer
+from sidecar import __version__, atomic_file, bounded_read, clock, saved_text, signer
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.sinks import cursor
 from sidecar.audit.subjects import digest
@@ -164,7 +164,8 @@ def digest_key(state_dir: Path, configured: Path | None) -> bytes:
         if configured is None and not path.exists():
             line = fresh_bytes(audit_policy.KEY_BYTES).hex().encode() + b"\n"
             wait_for_room(path, lambda: atomic_file.replace(path, line))
-        return audit_policy.parse_key(b"".join(saved_text.filled_lines(path.read_bytes())))
+        lines = saved_text.filled_lines(bounded_read.SECRET.read(path))
+        return audit_policy.parse_key(b"".join(lines))
     except OSError as error:
         problem = system_message(error)
     except ProtocolError as error:

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import credentials, saved_text
+from sidecar import bounded_read, credentials, saved_text
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.reason import ProtocolError
 from sidecar.core.request.parent_decision import DecisionTokens
@@ -43,7 +43,7 @@ class ParentKeyFile:
             ValueError: the file cannot be read or is invalid.
         """
         try:
-            lines = saved_text.filled_lines(self.path.read_bytes()) or [b""]
+            lines = saved_text.filled_lines(bounded_read.SECRET.read(self.path)) or [b""]
             if len(lines) <= KEYS_MAX:
                 return tuple(audit_policy.parse_key(line) for line in lines)
             problem = f"holds more than {KEYS_MAX} keys"

@@ -11,7 +11,11 @@ from dataclasses import dataclass
 
 import yaml
 
-from sidecar.cli.check import inventory
+from sidecar.config.as_written import yaml_limits
+
+_UNREADABLE = (
+    yaml.YAMLError, ValueError, OverflowError, LookupError, AttributeError, RecursionError,
+)  # fmt: skip
 
 
 class _Section(dict[object, object]):
@@ -152,7 +156,7 @@ def parse(text: Text) -> list[Node] | None:
     for read in (_read_yaml, _read_json, _read_toml):
         try:
             values = read(text.content)
-        except (yaml.YAMLError, ValueError, LookupError, AttributeError, RecursionError):
+        except _UNREADABLE:
             continue  # PyYAML raises all of these for scalars that contradict their tags
         if found := [value for value in values if isinstance(value, dict | list)]:
             return [Node(value, text, line=_first_line(value)) for value in found]
@@ -160,8 +164,7 @@ def parse(text: Text) -> list[Node] | None:
 
 
 def _read_yaml(content: str) -> list[object]:
-    if "&" in content and "*" in content:
-        inventory.parse(content)  # refuses aliases that multiply
+    yaml_limits.check(content)
     return list(yaml.load_all(content, _Loader))
 
 

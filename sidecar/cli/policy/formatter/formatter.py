@@ -29,6 +29,8 @@ def format_manifest(text: str, schema: dict[str, Any]) -> str:
     """
     old = _read(text)
     result = yaml_writer.write(old, schema)
+    if result == text:
+        return result
     new = _read(result)
     if _values(new.root) != _values(old.root):
         raise UnformattableError("a value would change")

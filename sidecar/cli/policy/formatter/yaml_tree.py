@@ -13,14 +13,18 @@ A comment belongs:
 """
 
 import re
-from bisect import bisect_left
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 
 import yaml
-from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode, SequenceNode
+from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode
+
+from sidecar.config.as_written import yaml_limits
+from sidecar.config.as_written.white_space import NO_BREAK_SPACE, TabTolerantLoader
 
 LITERAL = ("|", ">")
+_OTHER_LINE_END = re.compile("[\x85\u2028\u2029\ufeff]")  # the parsers count these differently
 _COMMENT = re.compile(r"#[^\r\n]*")
 
 
@@ -92,27 +96,53 @@ def read(text: str) -> File:
     Raises:
         OutOfPlaceError: with the problem and its line.
     """
-    root = yaml.compose(text, Loader=yaml.SafeLoader)
+    if (found := _OTHER_LINE_END.search(text)) is not None:
+        line, code = text.count("\n", 0, found.start()) + 1, ord(found[0])
+        raise OutOfPlaceError(f"line {line}: write U+{code:04X} as an escape, or remove it")
+    root = _compose(text)
     if not isinstance(root, MappingNode) or not root.value:
         raise OutOfPlaceError("the file is not a mapping")
-    tokens = list(yaml.scan(text, Loader=yaml.SafeLoader))
-    dashes = [token.start_mark for token in tokens if isinstance(token, yaml.BlockEntryToken)]
-    found = find_comments(text, tokens)
-    file = File(root, _children(text, root, dashes), [comment.text for comment in found])
-    _attach(text, file, found)
+    comments = find_comments(text, _scalars(root)) if "#" in text else []
+    file = File(root, _children(text, root), [comment.text for comment in comments])
+    _attach(text, file, comments)
     return file
 
 
-def find_comments(text: str, tokens: Iterable[yaml.Token]) -> list[Comment]:
-    """Return all comments in their order: text between tokens that begins with `#`."""
-    found, end = [], 0
-    for token in tokens:
-        for match in _COMMENT.finditer(text, end, token.start_mark.index):
-            index = match.start()
-            line_start = text.rfind("\n", 0, index) + 1
-            line = text.count("\n", 0, index)
-            found.append(Comment(match[0].rstrip(), index, line, index - line_start))
-        end = max(end, token.end_mark.index)
+def _compose(text: str) -> Node | None:
+    loaders = (TabTolerantLoader,) if NO_BREAK_SPACE in text else yaml_limits.loaders(text)
+    for loader in loaders:
+        with suppress(yaml.YAMLError):
+            # A `---` at the end of a file begins an empty document.
+            documents = yaml.compose_all(text, Loader=loader)
+            return next((one for one in documents if not isinstance(one, ScalarNode)), None)
+    raise OutOfPlaceError("the result would not be YAML")
+
+
+def _scalars(root: Node) -> Iterator[Node]:
+    waiting = [root]
+    while waiting:
+        node = waiting.pop()
+        if isinstance(node, ScalarNode):
+            yield node
+        elif isinstance(node, MappingNode):
+            for key, value in reversed(node.value):
+                waiting += (value, key)
+        else:
+            waiting += reversed(node.value)
+
+
+def find_comments(text: str, values: Iterable[Node | yaml.Token]) -> list[Comment]:
+    """Return all comments in their order: text between values that begins with `#`."""
+    found: list[Comment] = []
+    end = line = counted = 0
+    spans = [(value.start_mark.index, value.end_mark.index) for value in values]
+    for start, following in (*spans, (len(text), len(text))):
+        while (match := _COMMENT.search(text, end, start)) is not None:
+            index, end = match.span()
+            line, counted = line + text.count("\n", counted, index), index
+            column = index - text.rfind("\n", 0, index) - 1
+            found.append(Comment(match[0].rstrip(), index, line, column))
+        end = max(end, following)
     return found
 
 
@@ -125,29 +155,33 @@ def is_inline(node: Node) -> bool:
     return not node.value or (bool(node.flow_style) and here)
 
 
-def _children(text: str, node: Node, dashes: list[yaml.Mark]) -> list[Entry]:
+def _children(text: str, node: Node) -> list[Entry]:
     if isinstance(node, ScalarNode):
         return []  # a block scalar, whose lines are in `Entry.literal`
-    if isinstance(node, MappingNode):
-        pairs = [(key, value, key.start_mark) for key, value in node.value]
-    else:
-        assert isinstance(node, SequenceNode)
-        pairs = [(None, item, _start(node, item, dashes)) for item in node.value]
-    return [
-        Entry(
-            key, value, mark.index, mark.line, mark.column,
-            literal=_literal(text, value),
-            children=[] if is_inline(value) else _children(text, value, dashes),
-        )
-        for key, value, mark in pairs
-    ]  # fmt: skip
+    assert isinstance(node, CollectionNode)
+    is_mapping = isinstance(node, MappingNode)
+    entries = []
+    for key, value in node.value if is_mapping else ((None, item) for item in node.value):
+        mark = (key or value).start_mark
+        entry = Entry(key, value, mark.index, mark.line, mark.column)
+        if not is_mapping and not node.flow_style:
+            _move_to_dash(text, entry)
+        if not is_inline(value):
+            entry.literal, entry.children = _literal(text, value), _children(text, value)
+        entries.append(entry)
+    return entries
 
 
-def _start(node: SequenceNode, item: Node, dashes: list[yaml.Mark]) -> yaml.Mark:
-    if node.flow_style:
-        return item.start_mark
-    at = bisect_left(dashes, item.start_mark.index, key=lambda mark: mark.index)
-    return dashes[at - 1]
+def _move_to_dash(text: str, item: Entry) -> None:
+    # Only white space and comments can stand between a dash and its value.
+    end = item.index
+    while True:
+        dash = text.rfind("-", 0, end)
+        line_start = text.rfind("\n", 0, dash) + 1
+        if (end := text.find("#", line_start, dash)) < 0:
+            break
+    item.line -= text.count("\n", dash, item.index)
+    item.index, item.column = dash, dash - line_start
 
 
 def _literal(text: str, node: Node) -> list[str]:
@@ -167,9 +201,15 @@ def _literal(text: str, node: Node) -> list[str]:
 def _attach(text: str, file: File, found: list[Comment]) -> None:
     entries = list(_all(file.entries))
     lines = text.split("\n")
+    earlier: list[Entry] = []  # of the entries so far, the last one at each indentation
+    at = 0
     for comment in found:
-        at = bisect_left(entries, comment.index, key=lambda entry: entry.index)
-        earlier, following = entries[:at], entries[at] if at < len(entries) else None
+        while at < len(entries) and entries[at].index < comment.index:
+            while earlier and earlier[-1].column >= entries[at].column:
+                earlier.pop()
+            earlier.append(entries[at])
+            at += 1
+        following = entries[at] if at < len(entries) else None
         if lines[comment.line][: comment.column].strip():
             _beside(file, earlier, comment)
         else:
@@ -185,7 +225,8 @@ def _attach(text: str, file: File, found: list[Comment]) -> None:
 def _all(entries: list[Entry]) -> Iterator[Entry]:
     for entry in entries:
         yield entry
-        yield from _all(entry.children)
+        if entry.children:
+            yield from _all(entry.children)
 
 
 def _empty_above(lines: list[str], line: int) -> bool:
@@ -210,4 +251,5 @@ def _place(
         return following.before
     if following is None and not comment.column:
         return file.tail
-    return next(entry for entry in reversed(earlier) if entry.column <= comment.column).after
+    enclosing = (entry for entry in reversed(earlier) if entry.column <= comment.column)
+    return next(enclosing, earlier[0]).after

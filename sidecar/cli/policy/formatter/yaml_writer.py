@@ -19,7 +19,7 @@ Schema = dict[str, Any]
 
 _STEP = 2
 _NOTHING: Schema = {}
-_WORD = re.compile(r"[A-Za-z/][A-Za-z0-9_./]*(?: [A-Za-z][A-Za-z0-9_./]*)*", re.ASCII)
+_WORD = re.compile(r"[\w/][\w./*-]*(?: \w[\w./*-]*)*", re.ASCII)
 
 
 def write(file: File, schema: Schema) -> str:
@@ -85,7 +85,7 @@ def _flow(node: Node, schema: Schema, *, flow: bool = True) -> str:
 
 
 def _scalar(node: ScalarNode, *, flow: bool = False) -> str:
-    if node.style is None and (not node.value or _plain(node.value, node.tag, flow=flow)):
+    if not node.style and (not node.value or _plain(node.value, node.tag, flow=flow)):
         return str(node.value)
     return _quoted(node.value)
 
@@ -98,7 +98,7 @@ def _plain(text: str, tag: str, *, flow: bool) -> bool:
     sample = f"[{{k: {text}}}]" if flow else f"[k]: {text}"
     try:
         node = yaml.compose(sample, Loader=yaml.SafeLoader)
-    except yaml.YAMLError:
+    except (yaml.YAMLError, ValueError, OverflowError, RecursionError):
         return False
     assert node is not None
     pairs = node.value[0].value if flow and len(node.value) == 1 else node.value

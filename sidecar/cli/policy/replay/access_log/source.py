@@ -18,6 +18,7 @@ from sidecar.cli.policy.replay.denials import Denials
 from sidecar.cli.policy.replay.progress import Progress
 
 LINE_MAX = 256 * 1024  # characters
+LINES_BEFORE_REQUEST_MAX = 50_000  # a server writes some hundred other lines when it starts
 TELL_LINES = 10_000
 
 _NO_FORMAT = (
@@ -73,9 +74,7 @@ def replay(
         except json_lines.AuditRecordError:
             raise _error(summary.name, "contains audit records; give it with --audit") from None
         if entry is None:
-            if line:
-                summary.skipped += 1
-                summary.first_skipped = summary.first_skipped or number
+            _skip(summary, line, number)
             continue
         summary.formats[entry.log_format] += 1
         if since is not None or until is not None:
@@ -93,6 +92,15 @@ def replay(
         problem = _NO_FORMAT if kind is None else f"is {kind.title}, not an access log"
         raise _error(summary.name, problem)
     return summary
+
+
+def _skip(summary: LogSummary, line: str, number: int) -> None:
+    if line:
+        summary.skipped += 1
+        summary.first_skipped = summary.first_skipped or number
+    if number > LINES_BEFORE_REQUEST_MAX and not summary.formats:
+        start = f"of the first {LINES_BEFORE_REQUEST_MAX:,} lines"
+        raise _error(summary.name, f"{start}, {_NO_FORMAT}")
 
 
 def _lines(path: Path, name: str) -> Iterator[str]:
