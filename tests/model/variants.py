@@ -81,7 +81,14 @@ NONCE = (
     _nonce("happens", "asserts that no request is served", "HAPPENS", "happened"),
     _nonce("receipt", "a lease counts from the reply with its beat", "FROM_RECEIPT", "late"),
     _nonce("issued-first", "issued_at sampled before the reports are read", "ISSUED_FIRST", "late"),
-)
+    _nonce("entries", "unsigned entries; the instance may be halted", "ENTRIES V=2 END=3"),
+    _nonce("entries-happens", "asserts that no request is served",
+           "ENTRIES V=2 END=3 HAPPENS", "happened"),
+    _nonce("entries-no-report", "a leaf without the digest of the report",
+           "ENTRIES V=2 END=3 NO_REPORT", "unfenced"),
+    _nonce("entries-in-advance", "nonces that can be computed in advance",
+           "ENTRIES V=2 END=3 IN_ADVANCE", "late"),
+)  # fmt: skip
 
 RESTART = (
     _restart("rules", "stored, then published; a halt"),
