@@ -135,6 +135,7 @@ def open_remote_checkpoints(
     public = PublicKey(bytes.fromhex(identity.public))
     checkpoints = PeerCheckpoints(
         logs, public, trust.domain, open_peers(config.sync.peers, config.sync.timeout_ms),
+        keys_on=lambda peer: identity.pod_keys(trust.domain, peer),
         place_hold=gate.place_hold, log=log, draw=fresh_bytes,
         period_s=config.audit.checkpoint_period_ms / 1000,
     )  # fmt: skip

@@ -2,7 +2,10 @@
 
 * A peer is read before it is written, so that an older checkpoint is never overwritten unread.
 * A remembered checkpoint counts if this instance's own key signed it for the log of that name.
-  Anything else on a peer is ignored.
+  Anything else in its place is logged and written over, whatever its size.
+* At the start, the shared hash and the keys of this pod are both read, because the account may have
+  changed since the last run. The account decides which of them is written, as it does for reports.
+* The written checkpoints are read back in each period. What a peer has lost is written again.
 * If a log has fewer records than a peer remembers, or other ones, the gate is latched (EG707,
   EG706). From then on, no peer is written, because the remembered checkpoints are the evidence.
 * Files are read in a thread, so that a disk that hangs does not stop the event loop. A read error
@@ -13,39 +16,71 @@ documentation.
 """
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import rollback_check
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
-from sidecar.core.follower.events import ReadPeer, WriteCommand
+from sidecar.core.follower.delivery.report_writer import Way
+from sidecar.core.follower.events import WriteCommand
 from sidecar.core.lease.quorum import PeerId
+from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import MAX_BYTES as NOTE_MAX_BYTES
 from sidecar.core.log.note import NoteKey
-from sidecar.core.peers import redis_keys
-from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers import pod_keys, redis_keys
+from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.pod_keys import PodKeys
+from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import ProtocolError
 from sidecar.sync.redis_client import Peer
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
-if TYPE_CHECKING:
-    from sidecar.core.log.checkpoint import Checkpoint
+RENEW_S = 24 * 3600  # an unchanged checkpoint is written again after this time, as its key expires
+REPLY_BYTES = 256  # allowed for each reply that is no checkpoint
 
-NO_ROUND = 0
+
+@dataclass(slots=True)
+class _PeerState:
+    """What is known about one peer.
+
+    Attributes:
+        keys: The keys of this pod on the peer.
+        way: Where checkpoints are written.
+        compared: The ways whose checkpoints have been compared with the logs.
+        is_query_due: Whether a way that the account may read has yet to be compared.
+        written: The checkpoint of each log that the peer has accepted in this way.
+        replaced: The logs whose foreign value has been logged, until it is gone.
+    """
+
+    keys: PodKeys
+    way: Way = Way.SHARED
+    compared: set[Way] = field(default_factory=set)
+    is_query_due: bool = True
+    written: dict[NoteKey, bytes] = field(default_factory=dict)
+    replaced: set[NoteKey] = field(default_factory=set)
+
+    @property
+    def is_writable(self) -> bool:
+        return self.way in self.compared and not self.is_query_due
+
+    def change_way(self) -> None:
+        self.way, self.written = self.way.other, {}
 
 
 class PeerCheckpoints:
     """Writes checkpoints to peers, and holds the gate if a peer remembers a newer or different log.
 
     Args:
-        logs: Folder of each log by the name of the log.
+        logs: Folder of each log by the name of the log. Their order gives them their numbers.
         public: Public half of the key that signs the logs.
         domain: Trust domain of the fleet.
         peers: Peers by ID, with connections of their own.
+        keys_on: Returns the keys of this pod on a peer.
         place_hold: Places a hold at the gate.
         log: Gets the reason.
         draw: Returns the requested number of random bytes.
@@ -59,6 +94,7 @@ class PeerCheckpoints:
         domain: str,
         peers: Mapping[PeerId, Peer],
         *,
+        keys_on: Callable[[PeerId], PodKeys],
         place_hold: Callable[[Hold], None],
         log: Log,
         draw: Callable[[int], bytes],
@@ -71,8 +107,8 @@ class PeerCheckpoints:
         self._log = log
         self._draw = draw
         self._period_s = period_s
-        # last write to each peer that was read before
-        self._written: dict[PeerId, tuple[WriteCommand, ...]] = {}
+        self._numbers = {key: number for number, key in enumerate(self._logs)}
+        self._states = {peer: _PeerState(keys_on(peer)) for peer in peers}
         self._checked: set[tuple[NoteKey, Checkpoint]] = set()
         # peers usually remember the same checkpoint, so the first check serves them all
         self._check_lock = asyncio.Lock()
@@ -85,48 +121,84 @@ class PeerCheckpoints:
 
     async def run(self) -> None:
         """Write new checkpoints until cancelled."""
+        periods = 0
         while not self._found_rollback:
-            commands = await asyncio.to_thread(self._write_commands)
-            await asyncio.gather(*(self._update_peer(peer, commands) for peer in self._peers))
+            newest = await asyncio.to_thread(self._read_newest)
+            await asyncio.gather(*(self._update_peer(peer, newest) for peer in self._peers))
             await asyncio.sleep(self._period_s)
+            periods += 1
+            if periods * self._period_s >= RENEW_S:
+                periods = 0
+                for state in self._states.values():
+                    state.written.clear()
 
     async def finish(self) -> None:
         """Write the last checkpoints when the sidecar ends."""
-        commands = await asyncio.to_thread(self._write_commands)
-        await asyncio.gather(*(self._write_peer(peer, commands) for peer in self._written))
+        newest = await asyncio.to_thread(self._read_newest)
+        compared = [peer for peer, state in self._states.items() if state.is_writable]
+        await asyncio.gather(*(self._update_peer(peer, newest) for peer in compared))
 
     def close(self) -> None:
         """Close the connections."""
         for peer in self._peers.values():
             peer.close()
 
-    async def _update_peer(self, peer: PeerId, commands: tuple[WriteCommand, ...]) -> None:
-        if peer in self._written:
-            await self._write_peer(peer, commands)
-        else:
-            await self._query_peer(peer)
+    async def _update_peer(self, peer: PeerId, newest: Mapping[NoteKey, bytes]) -> None:
+        state = self._states[peer]
+        for _ in Way:  # a second pass follows a denial, or finds a checkpoint missing
+            if not state.is_writable:
+                await self._query_peer(peer)
+            if not state.is_writable or self._found_rollback:
+                return
+            if not await self._write_peer(peer, newest):
+                return
 
     async def _query_peer(self, peer: PeerId) -> None:
-        fields = tuple((self._key, key.name) for key in self._logs)
-        replies = await self._exchange(peer, fields, ())
+        state = self._states[peer]
+        ways = [way for way in Way if way not in state.compared]
+        reads = [self._read_command(state, way, key) for way in ways for key in self._logs]
+        replies = await self._exchange(peer, reads)
         if replies is None:
             return
+        count, is_query_due = len(self._logs), False
         async with self._check_lock:
-            checked = [
-                await self._check_remembered(peer, key, folder, raw)
-                for key, folder in self._logs.items()
-                for raw in replies.get(redis_keys.field_name(self._key, key.name), ())
-            ]
-        if all(checked):
-            self._written.setdefault(peer, ())
+            for at, way in enumerate(ways):
+                part = replies[at * count : (at + 1) * count]
+                checked = [
+                    await self._check_reply(peer, key, reply)
+                    for key, reply in zip(self._logs, part, strict=True)
+                ]
+                if all(checked):
+                    state.compared.add(way)
+                elif not any(map(_is_denied, part)):
+                    is_query_due = True
+                elif way is state.way:
+                    state.change_way()
+        state.is_query_due = is_query_due
 
-    async def _check_remembered(self, peer: PeerId, key: NoteKey, folder: Path, raw: bytes) -> bool:
+    async def _check_reply(self, peer: PeerId, key: NoteKey, reply: BatchReply) -> bool:
+        """Compare a peer's reply with a log; return False if either could not be read."""
+        if _is_unread(reply):
+            return False
+        remembered = self._open(peer, key, reply)
+        return remembered is None or await self._check_remembered(peer, key, remembered)
+
+    def _open(self, peer: PeerId, key: NoteKey, reply: BatchReply) -> Checkpoint | None:
+        """Return the checkpoint in a reply if this instance signed it; log any other value."""
+        if reply is None or _is_unread(reply):
+            return None
+        if isinstance(reply, bytes):
+            with suppress(ProtocolError):
+                return checkpoints.verify(reply, key)
+        replaced = self._states[peer].replaced
+        if key not in replaced:
+            replaced.add(key)
+            self._log.warning(logs.CHECKPOINT_REPLACED, log=key.name, peer=str(peer))
+        return None
+
+    async def _check_remembered(self, peer: PeerId, key: NoteKey, remembered: Checkpoint) -> bool:
         """Compare a remembered checkpoint with its log; return False if the log cannot be read."""
-        try:
-            remembered = checkpoints.verify(raw, key)
-        except ProtocolError:
-            # not signed by this instance: anyone with write access to the peer may have stored it
-            return True
+        folder = self._logs[key]
         if (key, remembered) in self._checked:
             return True
         try:
@@ -145,8 +217,8 @@ class PeerCheckpoints:
             self._checked.add((key, remembered))
         return True
 
-    def _write_commands(self) -> tuple[WriteCommand, ...]:
-        commands: list[WriteCommand] = []
+    def _read_newest(self) -> dict[NoteKey, bytes]:
+        newest = {}
         for key, folder in self._logs.items():
             try:
                 raw = checkpoints.read_raw(folder)
@@ -154,27 +226,61 @@ class PeerCheckpoints:
                 self._log_read_error(folder, error)
                 continue
             if raw is not None:
-                commands.append(("HSET", self._key, key.name, raw))
-        return tuple(commands)
+                newest[key] = raw
+        return newest
 
     def _log_read_error(self, folder: Path, error: OSError) -> None:
         if str(error) != self._last_read_error:
             self._last_read_error = str(error)
             self._log.complain("audit log", folder, error)
 
-    async def _write_peer(self, peer: PeerId, commands: tuple[WriteCommand, ...]) -> None:
-        if commands == self._written[peer] or self._found_rollback:
-            return
-        if await self._exchange(peer, (), commands) is not None:
-            self._written[peer] = commands
+    async def _write_peer(self, peer: PeerId, newest: Mapping[NoteKey, bytes]) -> bool:
+        """Read back what was written, and write what is new; return whether more is to do."""
+        state = self._states[peer]
+        due = {key: raw for key, raw in newest.items() if state.written.get(key) != raw}
+        reads = [self._read_command(state, state.way, key) for key in newest]
+        writes = [self._write_command(state, key, raw) for key, raw in due.items()]
+        replies = await self._exchange(peer, [*reads, *writes]) if newest else None
+        if replies is None:
+            return False
+        for key, reply in zip(newest, replies, strict=False):
+            if key in state.written and reply == state.written[key]:
+                state.replaced.discard(key)
+            else:
+                self._open(peer, key, reply)
+                state.written.pop(key, None)
+        for (key, raw), reply in zip(due.items(), replies[len(reads) :], strict=True):
+            if not isinstance(reply, Refusal):
+                state.written[key] = raw
+        if any(map(_is_denied, replies)):
+            state.change_way()
+            return True
+        return any(key not in state.written and key not in due for key in newest)
+
+    def _read_command(self, state: _PeerState, way: Way, key: NoteKey) -> WriteCommand:
+        if way is Way.SHARED:
+            return ("HGET", self._key, key.name)
+        return ("GET", state.keys.log(self._numbers[key]))
+
+    def _write_command(self, state: _PeerState, key: NoteKey, raw: bytes) -> WriteCommand:
+        if state.way is Way.SHARED:
+            return ("HSET", self._key, key.name, raw)
+        return ("PSETEX", state.keys.log(self._numbers[key]), str(pod_keys.LOG_LIFETIME_MS), raw)
 
     async def _exchange(
-        self, peer: PeerId, fields: tuple[tuple[str, str], ...], writes: tuple[WriteCommand, ...]
-    ) -> Mapping[str, tuple[bytes, ...]] | None:
-        limit = NOTE_MAX_BYTES * len(self._logs)
-        request = ReadPeer(peer, NO_ROUND, (), (), limit, fields, writes)
+        self, peer: PeerId, commands: Sequence[WriteCommand]
+    ) -> list[BatchReply] | None:
+        limit = (NOTE_MAX_BYTES + REPLY_BYTES) * len(commands)
         try:
-            replies, _ = await self._peers[peer].execute(request, self._draw(16))
+            return await self._peers[peer].run(commands, limit, self._draw(16), NOTE_MAX_BYTES)
         except PeerError:
             return None
-        return replies
+
+
+def _is_denied(reply: BatchReply) -> bool:
+    return isinstance(reply, Refusal) and reply.fault is PeerFault.DENIED
+
+
+def _is_unread(reply: BatchReply) -> bool:
+    """Return whether the peer refused a read, so that a checkpoint may be there all the same."""
+    return isinstance(reply, Refusal) and reply.fault is not PeerFault.WRONG_TYPE

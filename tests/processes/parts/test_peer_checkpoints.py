@@ -3,7 +3,7 @@
 import asyncio
 import io
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from pathlib import Path
 
 import pytest
@@ -14,6 +14,7 @@ from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.peers import redis_keys
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import Reason
 from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
 from sidecar.signer import FileSigner
@@ -28,10 +29,14 @@ Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 KEY = redis_keys.heads_key("test")
 
 
+def pod_keys(peer: str) -> PodKeys:
+    return PodKeys("test", "chat", peer[-1] * 32)
+
+
 class Rig:
     """The checkpoints of one log, and the holds that result from them."""
 
-    def __init__(self, folder: Path, servers: Three) -> None:
+    def __init__(self, folder: Path, servers: Three, workers: Mapping[str, Path] = {}) -> None:
         self.holds: list[Hold] = []
         self.said = io.StringIO()
         peers = {
@@ -39,7 +44,7 @@ class Rig:
             for index, server in enumerate(servers)
         }
         self.heads = PeerCheckpoints(
-            {ORIGIN: folder}, SIGNER.public, "test", peers,
+            {ORIGIN: folder, **workers}, SIGNER.public, "test", peers, keys_on=pod_keys,
             place_hold=self.holds.append, log=logs.setup("info", self.said, lambda _: None),
             draw=os.urandom, period_s=0.01,
         )  # fmt: skip
@@ -75,14 +80,7 @@ def move(folder: Path, to: Path) -> None:
 
 async def told(rig: Rig, servers: Three, raw: bytes | None) -> None:
     """Run until every peer has these bytes."""
-    task = asyncio.get_running_loop().create_task(rig.heads.run())
-    try:
-        async with asyncio.timeout(10):
-            while any(held(server) != raw for server in servers):
-                await asyncio.sleep(0.005)
-    finally:
-        task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+    await run_until(rig, lambda: all(held(server) == raw for server in servers))
 
 
 async def test_every_peer_gets_the_newest_checkpoint(
@@ -166,8 +164,125 @@ async def test_a_checkpoint_from_before_a_prune_is_logged_and_does_not_close_the
     assert rig.holds == []
     assert f'"records": {start.pruned - 1}' in rig.said.getvalue()
     put(valkeys[1], len(lines) + 1, bytes(32))
-    rig.heads._written.clear()
+    rig.heads._states["p1"].compared.clear()
     await rig.heads.query_peers()
     assert rig.holds == [Hold(Reason.AUDIT_TRUNCATED, HoldKind.LATCHED)]
     rig.heads.close()
     await asyncio.sleep(0)
+
+
+# -- accounts, and values that others have written
+
+SHARED_RULES = ("-psetex", "+hset")
+POD_RULES = ("+psetex", "-hset")
+
+
+@pytest.fixture
+def permit(valkeys: Three) -> Iterator[Callable[..., None]]:
+    """Changes what the account on all peers may do."""
+
+    def change(*rules: str) -> None:
+        for server in valkeys:
+            server.do("ACL", "SETUSER", "default", "+@all", *rules)
+
+    yield change
+    change()
+
+
+def pod_key(index: int, number: int = 0) -> str:
+    return pod_keys(f"p{index}").log(number)
+
+
+def stored(servers: Three, rules: tuple[str, ...]) -> list[object]:
+    if rules == SHARED_RULES:
+        return [held(server) for server in servers]
+    return [server.do("GET", pod_key(index)) for index, server in enumerate(servers)]
+
+
+def overwrite(servers: Three, index: int, rules: tuple[str, ...], raw: bytes) -> None:
+    command = ("HSET", KEY, ORIGIN) if rules == SHARED_RULES else ("SET", pod_key(index))
+    servers[index].do(*command, raw)
+
+
+async def run_until(rig: Rig, is_done: Callable[[], bool]) -> None:
+    task = asyncio.get_running_loop().create_task(rig.heads.run())
+    try:
+        async with asyncio.timeout(10):
+            while not is_done():
+                await asyncio.sleep(0.005)
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_the_account_decides_where_checkpoints_go_and_may_change(
+    rig: Rig, folder: Path, valkeys: Three, permit: Callable[..., None]
+) -> None:
+    raw = checkpoints.read_raw(folder)
+    permit(*POD_RULES, "-hget")
+    await rig.heads.query_peers()
+    await rig.heads.finish()
+    assert stored(valkeys, POD_RULES) == [raw] * 3
+    assert 29 * 86_400 < valkeys[0].do("TTL", pod_key(0)) <= 30 * 86_400
+    permit(*SHARED_RULES, "-get")
+    await rig.heads.finish()
+    assert stored(valkeys, SHARED_RULES) == [raw] * 3
+    assert rig.said.getvalue() == ""
+
+
+@pytest.mark.parametrize("junk", [b"junk", bytes(2_000_000)], ids=["junk", "oversized"])
+@pytest.mark.parametrize("rules", [SHARED_RULES, POD_RULES], ids=["shared", "pod"])
+async def test_a_foreign_value_is_logged_and_written_over_at_the_start_and_later(
+    *, rig: Rig, folder: Path, valkeys: Three, permit: Callable[..., None],
+    rules: tuple[str, ...], junk: bytes,
+) -> None:  # fmt: skip
+    permit(*rules)
+    for count in (1, 2):
+        overwrite(valkeys, 1, rules, junk)
+        await rig.heads.query_peers()
+        await rig.heads.finish()
+        assert stored(valkeys, rules) == [checkpoints.read_raw(folder)] * 3
+        await rig.heads.finish()
+        assert rig.said.getvalue().count(logs.CHECKPOINT_REPLACED) == count
+    assert pod_keys("p1").name not in rig.said.getvalue()
+    assert rig.holds == []
+
+
+@pytest.mark.parametrize("now_rules", [SHARED_RULES, POD_RULES], ids=["shared", "pod"])
+@pytest.mark.parametrize("rules", [SHARED_RULES, POD_RULES], ids=["shared", "pod"])
+async def test_a_rollback_is_found_in_either_way_whatever_other_peers_hold(
+    rig: Rig, valkeys: Three, permit: Callable[..., None],
+    rules: tuple[str, ...], now_rules: tuple[str, ...],
+) -> None:  # fmt: skip
+    raw = checkpoints.sign_checkpoint(Checkpoint(ORIGIN, 21, bytes(32)), SIGNER).encode()
+    for index, value in enumerate([bytes(2_000_000), b"junk", raw]):
+        overwrite(valkeys, index, rules, value)
+    permit(*now_rules)
+    await rig.heads.query_peers()
+    assert rig.holds == [Hold(Reason.AUDIT_TRUNCATED, HoldKind.LATCHED)]
+
+
+async def test_the_log_of_a_worker_has_its_own_number_and_is_compared_despite_junk_beside_it(
+    folder: Path, valkeys: Three
+) -> None:
+    rig = Rig(folder, valkeys, {f"{ORIGIN}/w0": folder.with_name("worker")})
+    folder.with_name("worker").mkdir()
+    longer = Checkpoint(f"{ORIGIN}/w0", 21, bytes(32))
+    valkeys[0].do("SET", pod_key(0), bytes(2_000_000))
+    valkeys[0].do("SET", pod_key(0, 1), checkpoints.sign_checkpoint(longer, SIGNER).encode())
+    await rig.heads.query_peers()
+    assert rig.holds == [Hold(Reason.AUDIT_TRUNCATED, HoldKind.LATCHED)]
+    rig.heads.close()
+    await asyncio.sleep(0)
+
+
+async def test_a_checkpoint_that_a_peer_has_evicted_is_written_again_without_a_warning(
+    rig: Rig, folder: Path, valkeys: Three, permit: Callable[..., None]
+) -> None:
+    permit(*POD_RULES)
+    for _ in range(2):
+        valkeys[0].do("DEL", pod_key(0))
+        await run_until(
+            rig, lambda: stored(valkeys, POD_RULES) == [checkpoints.read_raw(folder)] * 3
+        )
+    assert rig.said.getvalue() == ""
