@@ -292,7 +292,7 @@ def _refuse_other_kind(file: Path, wanted: FileKind) -> None:
 
 def _read_trust(file: Path) -> Trust:
     try:
-        return trust.parse(saved_text.compact_json(file.read_bytes()), clock.now().wall)
+        return trust.parse(saved_text.read_signed(file), clock.now().wall)
     except ProtocolError as error:
         _refuse_other_kind(file, FileKind.TRUST)
         raise CliError(f"not a trust document: {file}: {error.detail}", BAD_DATA) from None

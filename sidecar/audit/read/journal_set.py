@@ -13,6 +13,7 @@ import shutil
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
+from sidecar import bounded_read
 from sidecar.audit.format import checkpoints, log_folders, log_start, segments
 from sidecar.audit.format.log_folders import NoLogError
 from sidecar.audit.read import lookup, prover, tail, verifier
@@ -135,7 +136,7 @@ def _ends_at(log: Path, size: int) -> bool:
     """Return whether the segments of a journal have this many lines, and nothing after them."""
     newlines = 0
     for path in segments.find(log):
-        with path.open("rb") as file:
+        with bounded_read.open_regular(path) as file:
             piece = b"\n"
             while more := file.read(segments.READ_BYTES):
                 newlines, piece = newlines + more.count(b"\n"), more
@@ -170,7 +171,7 @@ def _copy_files(log: Path, to: Path, progress: Progress | None) -> bool:
 def _copy_small_files(log: Path, to: Path, names: Iterable[str]) -> None:
     for name in names:
         # Read at once: the writer of a journal reuses the file of the previous checkpoint.
-        with contextlib.suppress(FileNotFoundError), (log / name).open("rb") as file:
+        with contextlib.suppress(FileNotFoundError), bounded_read.open_regular(log / name) as file:
             (to / name).write_bytes(file.read(segments.READ_BYTES))
 
 
@@ -235,7 +236,7 @@ def has_boot(folder: Path, boot: str) -> bool:
 def claimed_name(folder: Path) -> str:
     """Return the log name in the unverified checkpoint, or an empty string without a checkpoint."""
     try:
-        with (folder / checkpoints.CHECKPOINT).open("rb") as file:
+        with bounded_read.open_regular(folder / checkpoints.CHECKPOINT) as file:
             return file.readline(1024).decode("ascii", "replace").rstrip("\n")
     except (FileNotFoundError, IsADirectoryError):
         return ""
