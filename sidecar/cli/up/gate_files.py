@@ -14,13 +14,14 @@ from typing import Any
 
 import yaml
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli.local_fleet import configuration, processes
 from sidecar.cli.output.console import CONFIGURATION, UNAVAILABLE, USAGE, CliError
 from sidecar.cli.scaffold import accounts, keys, specs
 from sidecar.cli.scaffold.specs import HOST, INBOUND
 from sidecar.cli.up.record import start_over
 from sidecar.config import read
+from sidecar.config.as_written import yaml_limits
 from sidecar.config.keys import AUTHORITY, SIDECAR
 from sidecar.config.traffic import Address
 from sidecar.core.objects.trust import Trust
@@ -44,7 +45,7 @@ def locked(folder: Path) -> Iterator[None]:
         except BlockingIOError:
             file.seek(0)
             raise CliError(
-                f"up: the gate in {folder} is already running as process {file.read().strip()}; "
+                f"up: the gate in {folder} is already running as process {file.read(20).strip()}; "
                 "end it, or start a second gate with --context ANOTHER_FOLDER",
                 UNAVAILABLE,
             ) from None
@@ -141,7 +142,8 @@ def _choose_inbound(fixed: Address | None) -> Address:
 def read_spec(file: Path) -> dict[str, Any]:
     """Return the `spec` of a valid configuration, as it is written."""
     # BaseLoader leaves all values as text, like the reader of configurations.
-    return dict(yaml.load(saved_text.decode(file.read_bytes()), yaml.BaseLoader)["spec"])  # noqa: S506
+    text = saved_text.decode(bounded_read.CONFIGURATION.read(file))
+    return dict(yaml_limits.load(text, yaml.BaseLoader)["spec"])
 
 
 def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:
