@@ -27,8 +27,8 @@ def n2_a_report_of_ours_is_behind_it(look: Look, lease: Lease) -> None:
     made = look.report_behind(lease)
     if made is None:
         violated("N2", f"{look.name} leans on a beat that covers no report of this process")
-    n1_deadlines_hold_in_true_time(look, lease, made)
     n3_it_counts_from_the_covered_nonce(look, lease, made)
+    n1_deadlines_hold_in_true_time(look, lease, made)
 
 
 def n3_it_counts_from_the_covered_nonce(look: Look, lease: Lease, made: Made) -> None:

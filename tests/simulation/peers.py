@@ -199,6 +199,8 @@ class SimulatedPeer:
         if self.lie == "withhold":
             honest = self.get(strings, hashes, rng, stale=False)
             return {key: values for key, values in honest.items() if TRUST not in key}
+        if self.lie == "hide-orders":  # never drawn; a planted bug needs it
+            return self.get(strings, (), rng, stale=False)
         if self.lie == "cover":
             honest = self.get(strings, hashes, rng, stale=False)
             claims = self._library.forged

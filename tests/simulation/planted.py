@@ -92,7 +92,7 @@ LEASES = (
         (Follower._on_reply, "current_round = self._round\n",
          "current_round = self._round\n"
          "    current_round.sent = Now(now.boot, current_round.sent.wall)\n"),
-    ], "I5", {"delay_ms": 20.0}),
+    ], "I5", {"delay_ms": 20.0}, 1),
     Planted("counted_from_the_read", "A lease lasts ttl from the read of a beat of any age.", [
         (lease.grant, "beat.body.issued_at + ttl_ms - terms.skew_ms", "sent.wall + ttl_ms"),
     ], "I5"),
@@ -118,7 +118,10 @@ LEASES = (
     Planted("nonce_counted_from_the_send", "A lease by nonce counts from the send of its round.", [
         (lease.grant, "nonce.boot, ttl_ms, terms), WallMs(nonce.wall",
          "sent.boot, ttl_ms, terms), WallMs(sent.wall"),
-    ], "N1", NONCE),
+    ], "N3", NONCE),
+    Planted("drift_ignored_by_nonce", "A lease by nonce ignores the drift of the boot clock.", [
+        (lease._add_with_drift, "(PPM - terms.drift_ppm)", "PPM"),
+    ], "N1", {**NONCE, "drift_ppm": 20_000, "extreme_clocks": True, "sidecars": 3}),
     Planted("one_issuer_is_enough", "The threshold of the role beat is ignored.", [
         (LeaseEvaluator._choose_leases, "self.trust.role_keys(Role.BEAT).threshold", "1"),
     ], "S4", TWO),
@@ -134,10 +137,10 @@ LEASES = (
     ], "I2", {"authority_stops": True}),
     Planted("boot_clock_alone", "A machine that was stopped continues after the wall deadline.", [
         (gate.closed_reason, " or now.wall >= lease.wall_deadline", ""),
-    ], "I2", {"stop_every_ms": 700, "stop_synced": True}),
+    ], "I2", {"stop_every_ms": 700, "stop_synced": True}, 5),
     Planted("wall_clock_alone", "A wall clock that is set back extends the lease.", [
         (gate.closed_reason, "now.boot >= lease.deadline or ", ""),
-    ], "I2", {"misset_every_ms": 700}, 4),
+    ], "I2", {"creep_every_ms": 500, "authority_stops": True, "faults_ms": 3000}, 8),
     Planted("clocks_not_watched", "A clock step ends no lease.", [
         (ClockWatch.compare, "if before is None:", "if True:"),
     ], "I20", {"misset_every_ms": 700}),
@@ -155,7 +158,7 @@ PEERS = (
     ], "S4", {"slow_rate": 0.4}),
     Planted("contradiction_ignored", "Two beats with one number are accepted.", [
         (FollowerState.check_equivocation, "return self._seen_beats", "self._seen_beats"),
-    ], "S5", {"twin_every_ms": 500}, 4),
+    ], "S5", {"twin_every_ms": 500}, 6),
     Planted("evidence_by_number", "Envelopes are found by number, which two beats may share.", [
         (SeenBeats.envelope, "self._envelopes[beat.sha256]",
          "self._by_number[beat.issuer, beat.seq][1]"),
@@ -170,11 +173,11 @@ PEERS = (
          "next(iter(self._sent.values())).at"),
     ], "N2", {**NONCE, "crash_every_ms": 500}),
     Planted("proof_not_verified", "Proofs that a beat covers a report are not verified.", [
-        (Reporter.read_proof,
+        (Reporter._read_report_proof,
          "report.verify_proof(proof, beat.body.fleet.size, beat.body.fleet.root)", "pass"),
-    ], "N1", {**NONCE, "liars": 3, "lie": "cover", "attack_every_ms": 100}),
+    ], "N3", {**NONCE, "liars": 3, "lie": "cover", "attack_every_ms": 100}),
     Planted("report_of_an_earlier_process_counts", "Reports of the previous process count.", [
-        (Reporter._check_unknown_report, "self._unknown[beat.issuer] = beat.sha256",
+        (Reporter._check_unknown_report, "self._unknown[beat.issuer] = (beat.sha256, accusers)",
          "self._covered[beat.sha256] = next(iter(self._sent.values())).at"),
     ], "N2", {**NONCE, "crash_every_ms": 300}),
 )  # fmt: skip
@@ -183,7 +186,7 @@ EPOCHS = (
     Planted("old_epoch_renewed", "A beat for a higher epoch permits renewal under a lower one.", [
         (LeaseEvaluator.observe_beat,
          "self.newest_epoch.observe(beat, lambda one: self.is_live(one, now))", "pass"),
-    ], "R6", {"advance_every_ms": 200, "slow_rate": 0.3, "sidecars": 3}, 43),
+    ], "R6", {"advance_every_ms": 200, "slow_rate": 0.3, "sidecars": 3}, 45),
     Planted("immediate_ignored", "An immediate epoch does not end the older lease.", [
         (LeaseEvaluator.find_superseding_epoch, 'activation.mode != "immediate"', "True"),
     ], "R6", {"advance_every_ms": 600, "immediate_rate": 1.0, "slow_rate": 0.2}),
@@ -194,7 +197,7 @@ EPOCHS = (
     }, 2),
     Planted("newer_epoch_forgotten_in_the_store", "During a store, newer epochs are ignored.", [
         (Follower._publish_lease, "superseded or ", ""),
-    ], "R6", {"advance_every_ms": 300, "store_ms": 60.0, "slow_rate": 0.2}, 5),
+    ], "R6", {"advance_every_ms": 300, "store_ms": 60.0, "slow_rate": 0.2}, 14),
 )  # fmt: skip
 
 STORED_STATE = (
@@ -213,7 +216,7 @@ STORED_STATE = (
     Planted("digest_not_compared", "The digest of the state file is not checked.", [
         (high_water_marks.decode, 'if line != canonical.digest(body).encode() + b"\\n":',
          "if False:"),
-    ], "S8", {**TORN, "crash_every_ms": 300}, 5),
+    ], "S8", {**TORN, "crash_every_ms": 300}, 10),
     Planted("published_before_stored", "A lease is published before the state is stored.", [
         (Follower._try_lease, "self._store_state(grant)",
          "[*self._store_state(grant), *self._publish_lease(grant, now)]"),
@@ -235,10 +238,7 @@ HALTS = (
     ], "S4", {"halt_every_ms": 1000}),
     Planted("withheld_orders_not_missed", "A beat that names withheld orders closes no gate.", [
         (FollowerState._holds_from_beat, "return tuple(holds)", "return ()"),
-    ], "S4", {
-        "halt_every_ms": 300, "stale_rate": 0.5, "sidecars": 3, "poll_ms": 50,
-        "clear_every_ms": 300,
-    }, 74),
+    ], "S4", {"halt_every_ms": 1000, "liars": 3, "lie": "hide-orders"}, 1),
     Planted("halt_waits_for_the_round", "A halt is published only at the end of the round.", [
         (FollowerState.add_orders, "return True", "return False"),
     ], "S4", {"halt_every_ms": 500}, 2),
@@ -275,10 +275,10 @@ AUTHORITIES = (
     ], "A1", {"authority_crash_every_ms": 400, "old_state_rate": 1.0}),
     Planted("claims_not_compared", "A claim holds whatever another process has claimed.", [
         (Election.confirm, " and self._taken == known < self._first", ""),
-    ], "A6", {"standbys": 2, "equal_skips": True}),
+    ], "A6", {"standbys": 2, "equal_skips": True}, 1),
     Planted("claim_on_one_peer", "A claim holds although too few peers have stored it.", [
         (Election.confirm, "if copies >= need and", "if"),
-    ], "A6", {"standbys": 2, "equal_skips": True, "loss_rate": 0.4, "faults_ms": 2000}),
+    ], "A6", {"standbys": 2, "equal_skips": True, "loss_rate": 0.4, "faults_ms": 2000}, 5),
     Planted("signed_before_stored", "A beat names a new epoch before the epoch is stored.", [
         (IssuerState.must_store, "self.dirty or ", ""),
     ], "A2", {"advance_every_ms": 1000}),
@@ -287,7 +287,7 @@ AUTHORITIES = (
     ], "A2", {"halt_every_ms": 500}),
     Planted("vouched_epoch_forgotten", "A restarted authority forgets its epoch.", [
         (IssuerState.__init__, "None if stored is None else stored.epoch", "None"),
-    ], "A3", {"authority_crash_every_ms": 400, "advance_every_ms": 300, "stale_rate": 0.5}, 26),
+    ], "A3", {"authority_crash_every_ms": 400, "advance_every_ms": 300, "stale_rate": 0.5}, 31),
     Planted("damaged_state_begins_anew", "For an authority, corrupt state is a first start.", [
         (issued.decode, 'raise ProtocolError(Reason.STATE_CORRUPT, "the digest does not match")',
          "return None"),
@@ -335,7 +335,7 @@ KEYS = (
     ], "T2", STOLEN_EPOCHS),
     Planted("revoked_halt_key_obeyed", "Orders of revoked keys that once had the role count.", [
         (Trust._former_keys_after, " | successor.revoked", ""),
-    ], "T2", {**STOLEN, "rotated": "halt", "thief": "halt", "theft_every_ms": 200}),
+    ], "T2", {**STOLEN, "rotated": "halt", "thief": "halt", "theft_every_ms": 200}, 6),
 )  # fmt: skip
 
 PLANTED = (*LEASES, *PEERS, *EPOCHS, *STORED_STATE, *HALTS, *AUTHORITIES, *KEYS)

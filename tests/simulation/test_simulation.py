@@ -22,6 +22,8 @@ from tests.simulation import __main__ as command
 from tests.simulation.actors import PERMIT
 from tests.simulation.links import Links
 from tests.simulation.planted import HOSTILE, PLANTED, Planted
+from tests.simulation.pods import acl
+from tests.simulation.pods.planted import OWN_KEYS, PLANTED_IN_PODS
 from tests.simulation.run import Outcome, run
 from tests.simulation.scenario import CALM, FRESHNESS, PLAIN, THIEVES
 
@@ -30,6 +32,7 @@ CAUGHT_WITHIN = 200  # seeds
 # blobs that no peer kept (423). The others are there to cover much.
 PINNED = (4, 18, 423, 2026121890, 2894782317, *range(1000, 1016))
 FRESH = 6
+BUGS = (*PLANTED, *PLANTED_IN_PODS)
 
 
 @cache
@@ -56,7 +59,7 @@ def test_every_invariant_holds_on_fresh_seeds() -> None:
         assert outcome.violation is None, command.report(outcome)
 
 
-@pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.name)
+@pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_caught(planted: Planted, monkeypatch: pytest.MonkeyPatch) -> None:
     planted.plant(monkeypatch)
     for seed in range(planted.seed, planted.seed + CAUGHT_WITHIN):
@@ -76,7 +79,7 @@ def test_a_bug_is_refused_if_its_text_is_not_there_exactly_once(
         bug.plant(monkeypatch)
 
 
-@pytest.mark.parametrize("planted", PLANTED, ids=lambda planted: planted.name)
+@pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.name)
 def test_without_the_bug_its_scenario_breaks_nothing(planted: Planted) -> None:
     """Otherwise the invariant would notice the scenario and not the bug."""
     assert once(planted.seed, **{**CALM, **planted.options}).violation is None
@@ -207,6 +210,48 @@ def test_write_access_to_most_peers_opens_no_gate(raided: int) -> None:
                    "calm_ms": 5000}  # fmt: skip
         outcome = run(seed, **{**CALM, **options})
         assert outcome.violation is None, command.report(outcome)
+
+
+@pytest.mark.parametrize(
+    ("accounts", "old_sidecars", "old_authorities", "is_seen"),
+    [("shared", 1, 0, True), ("shared", 0, 1, True), ("first", 0, 0, True), ("both", 0, 0, True),
+     ("service", 0, 0, True), ("service", 1, 0, False), ("service", 0, 1, False)],
+)  # fmt: skip
+def test_versions_and_accounts_decide_whether_a_sidecar_is_seen(
+    accounts: str, old_sidecars: int, old_authorities: int, *, is_seen: bool
+) -> None:
+    """A sidecar that no authority sees gets no lease by nonce, but serves by the clock."""
+    options = {**CALM, "accounts": accounts, "old_sidecars": old_sidecars, "faults_ms": 500,
+               "old_authorities": old_authorities, "calm_ms": 500}  # fmt: skip
+    for freshness in ("nonce",) if is_seen else ("nonce", "clock"):
+        outcome = run(1, **{**options, "freshness": freshness})
+        assert outcome.violation is None, command.report(outcome)
+        assert bool(outcome.decisions[PERMIT]) == (is_seen or freshness == "clock")
+
+
+def test_accounts_change_without_a_denial() -> None:
+    told: list[str] = []
+    options = {**OWN_KEYS, "accounts": "moving", "move_every_ms": 300, "faults_ms": 5000}
+    outcome = run(1, told.append, **{**CALM, **options})
+    assert outcome.violation is None, command.report(outcome)
+    assert any("loads the accounts service" in line for line in told)
+    assert outcome.promised > 30
+    assert outcome.broken == 0
+
+
+@pytest.mark.parametrize("hostile_neighbour", [False, True])
+def test_a_hostile_pod_and_a_lying_peer_cause_no_denial(*, hostile_neighbour: bool) -> None:
+    options = {**OWN_KEYS, "hostile_every_ms": 150, "accomplice": True, "instances_max": 8,
+               "hostile_neighbour": hostile_neighbour, "faults_ms": 4000, "calm_ms": 100}  # fmt: skip
+    outcome = run(1, **{**CALM, **options})
+    assert outcome.violation is None, command.report(outcome)
+    assert outcome.promised > 30
+
+
+def test_an_account_that_permits_too_much_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(acl.Account, "permits", lambda *_: True)
+    options = {**OWN_KEYS, "hostile": "junk", "hostile_every_ms": 100}
+    assert run(1, **{**CALM, **options}).invariant == "P1"
 
 
 def test_every_kind_of_machine_fault_happens() -> None:
