@@ -10,6 +10,7 @@ from typing import Any
 
 import click
 
+from sidecar import bounded_read
 from sidecar.cli.http_client import check_url, open_url
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.output import console
@@ -18,7 +19,10 @@ from sidecar.cli.output.next_command import CONTEXT_DOMAIN
 from sidecar.core import expiry
 
 DEFAULT_URL = "http://127.0.0.1:17011"
-MAX_BYTES = 1024 * 1024
+STATE = bounded_read.Limit(  # an authority sends about 400 bytes for each instance
+    "the answer of a status port", 32 * bounded_read.MIB,
+    "show a part of the fleet with epochgate status --fleet --service NAME",
+)  # fmt: skip
 TIMEOUT_S = 5
 _STOPS = {"all": "everything here", "matching": "matching requests", "nothing": "nothing here"}
 _VARIANTS = {"within": "the policy itself", "otherwise": "what it has for the other pods"}
@@ -159,11 +163,13 @@ def fetch_state(url: str) -> dict[str, Any]:
     where = f"{url.rstrip('/')}/v1/state"
     try:
         with open_url(where, TIMEOUT_S) as reply:
-            value = json.loads(reply.read(MAX_BYTES))
+            value = json.loads(STATE.read_stream(reply, where))
+    except bounded_read.TooLargeError as error:
+        raise CliError(f"{where}: the answer {error.strerror}", BAD_DATA) from None
     except urllib.error.HTTPError as error:
         error.close()
         raise CliError(f"{where}: status {error.code}; is it a status port?", BAD_DATA) from None
-    except ValueError:
+    except (ValueError, RecursionError):
         raise CliError(f"{where}: sent no JSON; is it a status port?", BAD_DATA) from None
     except OSError as error:
         reason = getattr(error, "reason", error)
