@@ -5,8 +5,8 @@ Rules:
 * An entry contains only what its instance has signed, and the times at which that was read. An
   instance can name only logs whose origin begins with its own name.
 * Of each log, the longest checkpoint is kept, so a log that was cut does not change the list.
-* Whoever can write to a peer can invent instances, so the list has limits. Once it is full, its
-  entries stay, and further instances are counted and named as the surplus.
+* Whoever can write to a peer can invent instances, so the list has limits. Each service has its
+  share of them. Entries always stay, and further instances are counted and named as the surplus.
 """
 
 import re
@@ -22,12 +22,13 @@ from sidecar.authority.instances.day_list import (
     Span,
     Surplus,
 )
+from sidecar.authority.instances.service_shares import ServiceShares
 from sidecar.config.keys import WORKERS_MAX
 from sidecar.core.issuer import fleet
 from sidecar.core.log import checkpoint, merkle
 from sidecar.core.objects.report import ReportBody
 
-INSTANCES_MAX = 3 * fleet.INSTANCES_MAX  # the largest fleet, replaced twice on one day
+INSTANCES_MAX = 3 * fleet.INSTANCES_MAX  # of one service: the largest fleet, replaced twice a day
 LOGS_MAX = 2 * INSTANCES_MAX
 SPANS_MAX = 1024
 NAMED_MAX = 256  # of the surplus
@@ -46,6 +47,10 @@ class _Entry:
     first_ms: int
     last_ms: int
     logs: dict[str, ListedLog] = field(default_factory=dict)
+    first_service: str = field(init=False)  # whose share holds this entry
+
+    def __post_init__(self) -> None:
+        self.first_service = self.service
 
 
 class DayTracker:
@@ -63,7 +68,7 @@ class DayTracker:
         self.domain, self.day = domain, day
         self.surplus: Surplus | None = None
         self._entries: dict[str, _Entry] = {}
-        self._log_count = 0
+        self._places, self._log_places = ServiceShares(INSTANCES_MAX), ServiceShares(LOGS_MAX)
         self._spans: dict[int, int] = {}  # start -> end
         self._left_out: set[str] = set()
 
@@ -77,8 +82,8 @@ class DayTracker:
         """
         name = body.instance
         entry = self._entries.get(name)
-        if entry is None and len(self._entries) < INSTANCES_MAX:
-            entry = self._entries[name] = _Entry("", body.public, "", first_ms, seen_ms)
+        if entry is None and self._places.take(body.service):
+            entry = self._entries[name] = _Entry(body.service, body.public, "", first_ms, seen_ms)
         if entry is None or entry.public != body.public:
             self.leave_out([name], seen_ms)
             return False
@@ -106,11 +111,10 @@ class DayTracker:
             return False
         if not log.origin.startswith(own) or not _SUFFIX.fullmatch(log.origin, len(own)):
             return False
-        if self._log_count >= LOGS_MAX:
+        if not self._log_places.take(entry.first_service):
             self.leave_out([name], log.seen_ms)
             return False
         entry.logs[log.origin] = log
-        self._log_count += 1
         return True
 
     def origins_to_read(self, name: str) -> list[str]:
@@ -143,10 +147,11 @@ class DayTracker:
             entry = self._entries.setdefault(one.instance, new)
             entry.first_ms = min(entry.first_ms, one.first_report_ms)
             entry.last_ms = max(entry.last_ms, one.last_report_ms)
-            self._log_count -= len(one.logs)  # so that the limit removes no stored log
-            for log in one.logs:
+            self._places.add(entry.first_service, entry is new)
+            for log in one.logs:  # no limit removes a stored log
+                self._log_places.add(entry.first_service, log.origin not in entry.logs)
+                entry.logs.setdefault(log.origin, log)
                 self.add_log(one.instance, log)
-            self._log_count += len(one.logs)
         self._remove_newest_beyond_limit({one.instance for one in stored.instances})
         for span in stored.covered:
             self.cover(span.since_ms, span.until_ms)
@@ -171,10 +176,12 @@ class DayTracker:
 
     def _remove_newest_beyond_limit(self, stored: set[str]) -> None:
         for name in [name for name in reversed(self._entries) if name not in stored]:
-            if len(self._entries) <= INSTANCES_MAX and self._log_count <= LOGS_MAX:
-                return
+            service = self._entries[name].first_service
+            if not self._places.is_exceeded(service) and not self._log_places.is_exceeded(service):
+                continue
             entry = self._entries.pop(name)
-            self._log_count -= len(entry.logs)
+            self._places.add(service, -1)
+            self._log_places.add(service, -len(entry.logs))
             self.leave_out([name], entry.first_ms)
             self.leave_out([name], entry.last_ms)
 
