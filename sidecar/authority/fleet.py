@@ -5,66 +5,174 @@ Rules:
 * Each row comes from a report that the instance signed. Unsigned data is not shown.
 * A report counts only while it is recent. Then its sidecar is `silent`, whatever the report says.
 * Peers are read in the same way as by the authority. Nothing is written.
+* Whatever was not read is named in `failures` or `gaps`, so that no part passes for the whole.
 """
 
 import asyncio
-from collections.abc import Container, Sequence
+from collections import deque
+from collections.abc import Callable, Collection, Container, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import asdict
 
 from sidecar.authority.issuer_driver import PeerLike
-from sidecar.core import canonical
+from sidecar.authority.signing.peer_failures import CANNOT_LIST
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.snapshot import State
-from sidecar.core.instant import Now
-from sidecar.core.issuer.fleet import KEEP_MIN_MS, Fleet, Member
-from sidecar.core.issuer.issuer import REPORTS_MAX_BYTES
+from sidecar.core.follower.events import PeerFailed
+from sidecar.core.instant import Now, boot_after
+from sidecar.core.issuer.events import AskPeer, PeerAnswered
+from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Fleet, Member
+from sidecar.core.issuer.reading import fleet_reader
+from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
-from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import Refusal
 from sidecar.core.reason import Reason
+from sidecar.randomness import fresh_bytes
 
 Row = dict[str, object]
 SILENT = "silent"
+READ_MS = 10_000  # after this time, a read sends no further batch
+SLOW_PEER_S = 0.3  # how long a read with a quorum waits at least for the other peers
+SERVICES_NAMED = 5
+WRONG_ACCOUNT = f"{PeerFault.DENIED.value}: {CANNOT_LIST}"
 
 
 class FleetReader:
-    """Reads the reports of a fleet from its peers repeatedly.
+    """Reads the reports of a fleet from its peers repeatedly, in the hash and in the keys of pods.
 
     Args:
         peers: The peers to read.
         domain: Name of the domain.
-        new_max: Number of new reports that one read verifies, if not as many as for one beat.
+        services: The services whose pods are read; all if there is none. Instances that use the
+            shared account are returned whatever their service is.
+        issuers: IDs of the beat keys. Their leaves show whether there are pods that an account
+            without SCAN does not see.
+        fleet: Takes the reports; by default a new one that verifies all of them in each read.
+        time_ms: See `READ_MS`.
 
     Attributes:
         fleet: The instances that report.
-        failures: Peer -> why it did not answer the last read.
+        failures: Peer -> why the last read of it has failed.
     """
 
-    def __init__(self, peers: Sequence[PeerLike], domain: str, new_max: int | None = None) -> None:
-        self.fleet = Fleet(domain, KEEP_MIN_MS, new_max)
+    def __init__(
+        self, peers: Sequence[PeerLike], domain: str, services: Collection[str] = (),
+        issuers: Iterable[str] = (), *, fleet: Fleet | None = None, time_ms: int = READ_MS,
+    ) -> None:  # fmt: skip
+        self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, 2 * INSTANCES_MAX * len(peers))
         self.failures: dict[str, str] = {}
-        self._peers = peers
-        self._key = redis_keys.reports_key(domain)
-        self._looks = 0
+        self.core = fleet_reader.FleetReader(domain, self.fleet, time_ms, frozenset(services))
+        self._peers, self._services = peers, services
+        self._domain, self._issuers = domain, tuple(issuers)
+
+    @property
+    def has_wrong_account(self) -> bool:
+        """Whether the account hides instances, and no peer was read with a better one."""
+        return len(self.failures) == len(self._peers) and WRONG_ACCOUNT in self.failures.values()
+
+    @property
+    def surplus(self) -> dict[str, list[str]]:
+        """Service -> names of its instances that are left out because the fleet is full."""
+        found = self.fleet.surplus.items()
+        return {one: names for one, names in found if not self._services or one in self._services}
+
+    @property
+    def gaps(self) -> list[str]:
+        """Why the last read may have missed instances although peers have answered."""
+        surplus = sorted(self.surplus.items(), key=lambda pair: -len(pair[1]))
+        gaps = [
+            f"service {service} has instances beyond the limit of {self.fleet.instances_max:,} for "
+            f"a fleet, such as {names[0]}; {len(names):,} or more are left out"
+            for service, names in surplus[:SERVICES_NAMED]
+        ]
+        if more := surplus[SERVICES_NAMED:]:
+            gaps.append(f"instances of {len(more):,} more services are left out")
+        if self.core.is_complete or len(self.failures) == len(self._peers):
+            return gaps
+        if self.core.unread:
+            return [*gaps, f"the peers hold too many reports; {self.core.unread:,} were not read"]
+        return [*gaps, "the search for instances on the peers did not finish"]
 
     async def read(self, now: Now) -> list[Member]:
         """Read all peers once. Return the instances that reported recently, by name."""
-        self._looks += 1
-        tag = canonical.digest(b"%d" % self._looks).encode()
+        await self.fetch(now)
+        return self.verify(now)
 
-        async def read_peer(peer: PeerLike) -> tuple[bytes, ...] | str:
+    async def fetch(self, now: Now, quorum: int | None = None) -> None:
+        """Get the reports, and verify nothing yet.
+
+        Args:
+            now: Both clocks.
+            quorum: After so many peers have answered, the others get only a little more time.
+        """
+        loop, answered = asyncio.get_running_loop(), []
+        began_s, self.failures = loop.time(), {}
+        queues = {peer.id: deque[AskPeer]() for peer in self._peers}
+        for ask in self.core.begin([PeerId(peer.id) for peer in self._peers], now):
+            queues[ask.peer].append(ask)
+
+        def take(event: PeerAnswered | PeerFailed) -> None:
+            later = Now(boot_after(now.boot, int(1000 * (loop.time() - began_s))), now.wall)
+            queues[event.peer].popleft()
+            queues[event.peer].extend(self.core.on_reply(event, later))
+
+        async def fetch_from(peer: PeerLike, limit: asyncio.Timeout) -> None:
             try:
-                reply = await peer.read((), (self._key,), REPORTS_MAX_BYTES, tag)
+                await self._run_batches(peer, queues[peer.id], take)
             except PeerError as error:
-                return str(error)
-            return reply[self._key]
+                self.failures[peer.id] = str(error)
+                return
+            answered.append(peer)
+            if len(answered) == quorum and not limit.expired():
+                limit.reschedule(loop.time() + max(SLOW_PEER_S, loop.time() - began_s))
 
-        answers = await asyncio.gather(*(read_peer(peer) for peer in self._peers))
-        pairs = zip(self._peers, answers, strict=True)
-        self.failures = {peer.id: reply for peer, reply in pairs if isinstance(reply, str)}
-        self.fleet.update([reply for reply in answers if not isinstance(reply, str)], now)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None) as limit:
+                await asyncio.gather(*(fetch_from(peer, limit) for peer in self._peers))
+        for name, queue in queues.items():
+            while queue:
+                self.failures.setdefault(name, "it is much slower than the other peers")
+                take(PeerFailed(queue[0].peer, queue[0].round, "failed"))
+
+    def unverified_reports(self) -> dict[str, list[bytes]]:
+        """Return what `fetch` got from each peer that has answered."""
+        answered = (PeerId(peer.id) for peer in self._peers if peer.id not in self.failures)
+        return {peer: self.core.unverified_reports(peer) for peer in answered}
+
+    def verify(self, now: Now) -> list[Member]:
+        """Verify what `fetch` got, and return the instances. Takes 0.2 ms for each new report."""
+        self.core.finish(now)
+        for peer, kind in self.core.failures.items():
+            self.failures.setdefault(peer, f"{kind}: it did not return the reports")
         return self.fleet.members
+
+    async def _run_batches(
+        self, peer: PeerLike, queue: deque[AskPeer], take: Callable[[PeerAnswered], None]
+    ) -> None:
+        while queue:
+            ask, tag = queue[0], fresh_bytes(16)
+            replies = await peer.run(ask.commands, ask.max_bytes, tag, ask.value_max_bytes)
+            take(PeerAnswered(ask.peer, ask.round, replies))
+            if ask.commands[-1][0] == "HVALS" and isinstance(last := replies[-1], Refusal):
+                is_denied = last.fault is PeerFault.DENIED
+                raise PeerError(last.fault, CANNOT_LIST if is_denied else last.detail)
+        if peer.id in self.core.refused:
+            await check_no_pods(peer, self._domain, self._issuers)
+
+
+async def check_no_pods(peer: PeerLike, domain: str, issuers: Iterable[str]) -> None:
+    """Check that an account without SCAN misses nothing, because no beat key covers a pod.
+
+    Raises:
+        PeerError: Pods write keys of their own, or the peer does not answer.
+    """
+    commands = [("HVALS", redis_keys.index_key(domain, issuer)) for issuer in issuers]
+    indexes = await peer.run(commands, 0, fresh_bytes(16)) if commands else []
+    if any(isinstance(index, list) and index for index in indexes):
+        raise PeerError(PeerFault.DENIED, CANNOT_LIST)
 
 
 def silent_after_ms(body: ReportBody) -> int:

@@ -16,6 +16,7 @@ from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.core.objects.trust import Role
 from sidecar.fleet_view.instances import Instance
 from sidecar.sync.redis_client import Peer
 
@@ -50,7 +51,7 @@ def wait(
     A sidecar counts after it has sent a new report. The command does not wait for sidecars that
     already use a later epoch. It also ignores sidecars that shut down or have not reported for ten
     seconds. If --timeout expires first, the command lists the sidecars that are behind and exits
-    with status 124.
+    with status 124. It does the same if it cannot read the reports of all sidecars.
     """
     if everybody and services:
         raise click.UsageError("--all waits for listed sidecars of any service; omit --service")
@@ -62,19 +63,26 @@ def wait(
         newest = (await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)).newest
         roster = frozenset(() if newest is None else newest.predicate.scope.instances)
         ends_s = asyncio.get_running_loop().time() + timeout_ms / 1000
-        fleet = LiveFleet(peers, target.trust.domain, services)
+        fleet = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
         return await _wait_for_epoch(fleet, number, roster, everybody=everybody, ends_s=ends_s)
 
     try:
-        serving, missing, gone = target.run(job)
+        serving, missing, gone, gaps = target.run(job)
     except CeremonyError as error:
         raise CliError(f"wait: {error}", console.BAD_DATA) from None
     live_fleet.print_warnings([*serving, *gone])
     if output == "json":
         console.print_json({
-            "epoch": number, "reached": [one.name for one in serving], "missing": missing,
+            "epoch": number, "reached": [one.name for one in serving], "missing": missing + gaps,
             "ignored": [one.name for one in gone],
         })  # fmt: skip
+    if gaps:
+        raise CliError(
+            f"wait: epoch {number}: cannot look at all sidecars after {timeout_ms} ms: "
+            f"{'; '.join(gaps)}; {len(serving)} serve, and {len(set(missing) - {_NOBODY})} do not; "
+            f"{live_fleet.GAP_ADVICE}",
+            console.TIMED_OUT,
+        )
     if missing:
         raise CliError(
             f"wait: epoch {number}: {len(serving)} of {len(serving) + len(missing)} after "
@@ -89,6 +97,7 @@ class _Progress(NamedTuple):
     serving: list[Instance]
     missing: list[str]  # each with its state
     gone: list[Instance]
+    gaps: list[str]  # why further sidecars may exist
 
 
 async def _wait_for_epoch(
@@ -98,10 +107,12 @@ async def _wait_for_epoch(
     await fleet.settle()
     while True:
         progress = _count(fleet.instances, number, roster, everybody=everybody)
-        if not progress.missing:
+        progress.gaps.extend(fleet.list_gaps(roster))
+        if not progress.missing and not progress.gaps:
             return progress
         behind = 0 if progress.missing == [_NOBODY] else len(progress.missing)
         line = f"epoch {number}: {len(progress.serving)} of {len(progress.serving) + behind}"
+        line += "".join(f"; {gap}" for gap in progress.gaps[:1])
         if line != printed:
             console.print_text(line, err=True)
             printed = line
@@ -112,7 +123,7 @@ async def _wait_for_epoch(
 def _count(
     instances: Sequence[Instance], number: int, roster: AbstractSet[str], *, everybody: bool
 ) -> _Progress:
-    progress = _Progress([], [], [])
+    progress = _Progress([], [], [], [])
     for one in instances:
         if roster and one.member.key_id not in roster:
             continue

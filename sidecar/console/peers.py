@@ -21,6 +21,7 @@ from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
@@ -30,6 +31,7 @@ from sidecar.telemetry.logs import Log
 PERIOD_S = 0.2
 TIMEOUT_MS = 2_000
 
+_READS = frozenset(("GETRANGE", "HGET", "HLEN", "HRANDFIELD", "HSTRLEN", "HVALS", "SCAN"))
 _Values = Mapping[str, tuple[bytes, ...]]
 
 
@@ -99,6 +101,18 @@ class Reader:
             if error := self._last_error():
                 raise PeerError(error.fault, error.detail)
             return await self._peer.execute(want, tag + fresh_bytes(8).hex().encode())
+
+    async def run(
+        self, commands: Sequence[WriteCommand], max_bytes: int, tag: bytes,
+        value_max_bytes: int | None = None,
+    ) -> list[BatchReply]:  # fmt: skip
+        """Run commands that only read; see `Peer.run`. Raises PeerError."""
+        if any(command[0] not in _READS for command in commands):
+            await self.write(commands, tag)
+        async with self._turn:
+            if error := self._last_error():
+                raise PeerError(error.fault, error.detail)
+            return await self._peer.run(commands, max_bytes, tag, value_max_bytes)
 
     async def write(self, commands: Sequence[WriteCommand], tag: bytes) -> None:  # noqa: ARG002
         """Raise PeerError, because the console changes nothing."""

@@ -2,26 +2,29 @@
 
 A report names only one log, and a sidecar signs its last checkpoints after its last report. So the
 checkpoints of an instance are read when it is new, from time to time, and once more after it has
-left the fleet. Each round reads a limited number, however large the fleet is.
+left the fleet. Each round reads a limited number, however large the fleet is, and the services take
+turns. On each peer, the checkpoints of an instance are in its own keys or in the shared hash.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import chain
 
 from sidecar.authority.instances.day_list import ListedLog
 from sidecar.authority.instances.tracker import DayTracker
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.core import canonical
 from sidecar.core.envelope import PublicKey
-from sidecar.core.follower.events import ReadPeer
+from sidecar.core.issuer.reading.batches import in_turn
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log import checkpoint, note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
-from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import ProtocolError
 from sidecar.randomness import fresh_bytes
 
@@ -39,12 +42,14 @@ class Watch:
         seen_ms: When the authority read this report.
         is_urgent: Whether its checkpoints are read before those of others.
         is_gone: Whether it has left the fleet.
+        pods: Peer -> its keys there, if it writes with the account of its service.
     """
 
     body: ReportBody
     seen_ms: int
     is_urgent: bool = True
     is_gone: bool = False
+    pods: dict[PeerId, PodKeys] = field(default_factory=dict)
 
 
 class CheckpointReader:
@@ -70,17 +75,16 @@ class CheckpointReader:
             return
         gone = {name for name in wanted if self.watches[name].is_gone}
         keys = {name: bytes.fromhex(self.watches[name].body.public) for name in wanted}
-        fields = tuple((self._key, origin) for origins in wanted.values() for origin in origins)
-        answers = await asyncio.gather(*(self._read_peer(peer, fields) for peer in self._peers))
-        if all(reply is None for reply in answers):
+        answers = await asyncio.gather(*(self._read_peer(peer, wanted) for peer in self._peers))
+        replies = [reply for reply in answers if reply is not None]
+        if not replies:
+            # Huge values in the shared hash can take too long. Smaller reads get past them.
+            self._limit //= 2
+            for name in wanted:
+                self.watches[name] = self.watches.pop(name)
             return
-        replies = list(filter(None, answers))
-        if not replies and len(wanted) > 1:
-            # One instance may have stored a huge value. Smaller reads get past it.
-            self._limit = len(fields) // 2
-            return
-        self._limit = min(URGENT_MAX, 2 * self._limit + 1)
-        found = await asyncio.to_thread(self._verify, wanted, keys, replies, now_ms)
+        self._limit = URGENT_MAX
+        found = await asyncio.to_thread(_verify, wanted, keys, replies, now_ms)
         for name, logs in found.items():
             has_new_log = sum(tracker().add_log(name, log) for log in logs) > 0
             watch = self.watches.pop(name)
@@ -92,36 +96,51 @@ class CheckpointReader:
         wanted: dict[str, list[str]] = {}
         count = 0
         for is_urgent, limit in ((True, self._limit), (False, min(self._limit, ROUTINE_MAX))):
-            for name, watch in self.watches.items():
+            for name in self._in_turn(is_urgent=is_urgent):
                 if wanted and count >= limit:
                     break
-                if watch.is_urgent is is_urgent:
-                    wanted[name] = tracker.origins_to_read(name)
-                    count += len(wanted[name])
+                wanted[name] = tracker.origins_to_read(name)
+                count += len(wanted[name])
         return wanted
 
-    async def _read_peer(
-        self, peer: PeerLike, fields: tuple[tuple[str, str], ...]
-    ) -> Mapping[str, tuple[bytes, ...]] | None:
-        """Return the values; nothing if they are too long, and None if the peer has failed."""
-        request = ReadPeer(PeerId(peer.id), 0, (), (), NOTE_BYTES * (len(fields) + 1), fields, ())
-        try:
-            return (await peer.execute(request, fresh_bytes(16)))[0]
-        except PeerError as error:
-            return {} if error.fault is PeerFault.OVERSIZE else None
+    def _in_turn(self, *, is_urgent: bool) -> list[str]:
+        by_service: dict[str, list[str]] = {}
+        for name, watch in self.watches.items():
+            if watch.is_urgent is is_urgent:
+                by_service.setdefault(watch.body.service, []).append(name)
+        return in_turn(by_service.values())
 
-    def _verify(
-        self, wanted: Mapping[str, Iterable[str]], keys: Mapping[str, bytes],
-        replies: Sequence[Mapping[str, tuple[bytes, ...]]], now_ms: int,
-    ) -> dict[str, list[ListedLog]]:  # fmt: skip
-        found: dict[str, list[ListedLog]] = {name: [] for name in wanted}
-        for name, origins in wanted.items():
-            for origin in origins:
-                field = redis_keys.field_name(self._key, origin)
-                for raw in {raw for reply in replies for raw in reply.get(field, ())}:
-                    with suppress(ProtocolError):
-                        found[name].append(_open(raw, origin, PublicKey(keys[name]), now_ms))
-        return found
+    async def _read_peer(
+        self, peer: PeerLike, wanted: Mapping[str, Sequence[str]]
+    ) -> list[tuple[str, bytes]] | None:
+        """Return each value with the name of its instance, or None if the peer has failed."""
+        names = [name for name, origins in wanted.items() for _ in origins]
+        commands = [
+            ("GETRANGE", pod.log(number), "0", str(NOTE_BYTES))
+            if (pod := self.watches[name].pods.get(PeerId(peer.id)))
+            else ("HGET", self._key, origin)
+            for name, origins in wanted.items()
+            for number, origin in enumerate(origins)
+        ]
+        try:
+            replies = await peer.run(commands, NOTE_BYTES * len(names), fresh_bytes(16), NOTE_BYTES)
+        except PeerError:
+            return None
+        pairs = zip(names, replies, strict=True)
+        return [(name, raw) for name, raw in pairs if isinstance(raw, bytes)]
+
+
+def _verify(
+    wanted: Mapping[str, Sequence[str]], keys: Mapping[str, bytes],
+    replies: Sequence[Sequence[tuple[str, bytes]]], now_ms: int,
+) -> dict[str, list[ListedLog]]:  # fmt: skip
+    found: dict[str, list[ListedLog]] = {name: [] for name in wanted}
+    for name, raw in dict.fromkeys(chain.from_iterable(replies)):
+        origin = raw.partition(b"\n")[0].decode(errors="replace")
+        if origin in wanted[name]:
+            with suppress(ProtocolError):
+                found[name].append(_open(raw, origin, PublicKey(keys[name]), now_ms))
+    return found
 
 
 def _open(raw: bytes, origin: str, public: PublicKey, now_ms: int) -> ListedLog:

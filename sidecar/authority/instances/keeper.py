@@ -27,13 +27,16 @@ from sidecar.clock import Clock
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.issuer.events import Condition
 from sidecar.core.issuer.fleet import Fleet
+from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.trust import Trust
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.signer import Signer
 
 LOOK_S = 0.5
 CHECKPOINTS_S = 1.0
 PEER_TIMEOUT_MS = 700  # two reads fit into LAST_READ_S, also if a peer is silent
 LAST_READ_S, LAST_WRITE_S = 1.5, 3.0  # the longest delays of a clean stop
+LAST_SEARCH_MS = 300
 BYTES_PER_S = 100_000  # what a long list may cost the disk on average
 FIRST_REPORT_LATE_MS = 1_000
 
@@ -48,6 +51,9 @@ class DriverLike(Protocol):
     @property
     def fleet(self) -> Fleet:
         """The instances that report."""
+
+    def pod_keys(self, key_id: KeyId) -> Mapping[PeerId, PodKeys]:
+        """Return the keys under which an instance writes on each peer, if it has its own."""
 
     def set_condition(self, condition: Condition, detail: str) -> None:
         """Report a condition; an empty detail ends it."""
@@ -99,13 +105,16 @@ class InstanceKeeper:
 
     async def finish(self) -> None:
         """Read the peers once more and write the list. The issuer must have ended."""
-        reader = FleetReader(self._peers, self._tracker.domain)
-        reader.fleet = self._driver.fleet
+        fleet, watches = self._driver.fleet, self._checkpoints.watches
+        reader = FleetReader(self._peers, self._tracker.domain, fleet=fleet, time_ms=LAST_SEARCH_MS)
         with self._as_condition(), suppress(TimeoutError):
             async with asyncio.timeout(LAST_READ_S):
                 await reader.read(self._clock())
                 self.look()
-                for watch in self._checkpoints.watches.values():
+                for member in fleet.members:
+                    if member.name in watches:
+                        watches[member.name].pods |= reader.core.keys_of(member.key_id)
+                for watch in watches.values():
                     watch.is_urgent = True
                 await self.read_checkpoints()
         with self._as_condition():
@@ -141,6 +150,7 @@ class InstanceKeeper:
             if self._tracker.add_report(body, first_ms, seen_ms):
                 watch = watches.setdefault(member.name, Watch(body, seen_ms))
                 watch.body, watch.seen_ms, watch.is_gone = body, seen_ms, False
+                watch.pods |= self._driver.pod_keys(member.key_id)
         for name in watches.keys() - present:
             watches[name].is_urgent |= not watches[name].is_gone
             watches[name].is_gone = True

@@ -5,6 +5,7 @@ from collections.abc import Mapping
 from sidecar.core.peers.fault import PeerFault
 
 OK = "ok"
+CANNOT_LIST = "this account cannot list what pods have written"
 
 _NEXT_STEPS = {
     PeerFault.DENIED.value: "check the user name and passwordFile of each peer in the file of "
@@ -32,6 +33,8 @@ def advise(results: Mapping[str, str]) -> str:
 
 
 def _next_step(error: str) -> str:
+    if error.endswith(CANNOT_LIST):
+        return "use a configuration with the account viewer or writer, not that of a sidecar"
     # The fault `refused` also covers a running peer with a bad certificate or a full memory.
     if "nothing listens" in error:
         return "start the peers that are down, or correct their addresses"

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
+from sidecar.authority.signing.peer_failures import CANNOT_LIST
 from sidecar.cli.check import shared_keys
 from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.check.finding import Finding, list_names
@@ -121,6 +122,16 @@ def authorities(deployment: Deployment) -> Iterator[Finding]:
     yield from shared_keys.shared_keys(fleet.claims, fleet.authorities)
 
 
+def _unread_sidecars(deployment: Deployment) -> Iterator[Finding]:
+    for gap in deployment.fleet.gaps:
+        yield Finding("warning", gap, "See: epochgate status --fleet")
+    if deployment.fleet.has_wrong_account:
+        yield Finding(
+            "warning", f"not all sidecars were checked, because {CANNOT_LIST}",
+            "Run the command with a configuration that has the account viewer or writer.",
+        )  # fmt: skip
+
+
 def sidecars(deployment: Deployment) -> Iterator[Finding]:
     """Each sidecar that reports forwards requests under the newest epoch."""
     if deployment.other_domain:
@@ -154,11 +165,12 @@ def sidecars(deployment: Deployment) -> Iterator[Finding]:
             "warning", f"still under an epoch before {newest}: {list_names(behind)}",
             "If this lasts, `epochgate status` beside such a sidecar says why.",
         )  # fmt: skip
+    yield from _unread_sidecars(deployment)
     if serving:
         yield Finding("ok", f"the gate is open: {list_names(serving)}")
     elif not deployment.fleet.servers:
         yield _NO_PEER
-    elif not closed:
+    elif not closed and not deployment.fleet.has_wrong_account:
         yield Finding(
             "failed", "no sidecar reports to the peers",
             "Start one with `epochgate run sidecar --config sidecar.yaml`. If you have, its log "

@@ -70,6 +70,8 @@ class Observation:
         claims: ID of a beat key -> the claims of the processes that have it.
         sidecars: The running sidecars, by name.
         silent_sidecars: The names of the sidecars that stopped reporting without being shut down.
+        gaps: Why sidecars may be missing from these.
+        has_wrong_account: Whether the account cannot list the reports, as that of a sidecar.
         lost_epoch: Which epoch the fleet uses although the peers lack it, or None.
         lost_orders: The sidecars that know halts or clears which the peers lack.
     """
@@ -87,6 +89,8 @@ class Observation:
     claims: dict[str, list[Claim]] = field(default_factory=dict)
     sidecars: dict[str, Sender[ReportBody]] = field(default_factory=dict)
     silent_sidecars: list[str] = field(default_factory=list)
+    gaps: list[str] = field(default_factory=list)
+    has_wrong_account: bool = False
     lost_epoch: str | None = None
     lost_orders: list[str] = field(default_factory=list)
 
@@ -151,8 +155,8 @@ async def _read_beats(peer: Peer, trust: Trust) -> list[BeatBody]:
 
 async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
     """Read until each sender has signed something new, or until a lease would have ended."""
-    reports, ttl_ms = FleetReader(peers, seen.trust.domain), seen.trust.body.limits.ttl_max_ms
-    loop = asyncio.get_running_loop()
+    reports = FleetReader(peers, seen.trust.domain, issuers=seen.trust.keys[Role.BEAT])
+    loop, ttl_ms = asyncio.get_running_loop(), seen.trust.body.limits.ttl_max_ms
     ends_s = loop.time() + min(ttl_ms, WATCH_MAX_MS) / 1000
     since: int | None = None
     while True:
@@ -174,6 +178,7 @@ async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
             break
         since = started
         await asyncio.sleep(POLL_S)
+    seen.gaps, seen.has_wrong_account = reports.gaps, reports.has_wrong_account
     seen.authorities = _running(seen.authorities, ttl_ms)
     known, seen.sidecars = seen.sidecars, _running(seen.sidecars, ttl_ms)
     seen.silent_sidecars = [

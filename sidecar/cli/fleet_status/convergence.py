@@ -4,6 +4,7 @@
   one.
 * Only instances in the scope of the epoch are waited for. If the epoch lists its instances, those
   that don't report are included; otherwise an instance is ignored after ten seconds without report.
+* The watch does not succeed while reports of the services in question are left out.
 * After the last instance has arrived, requests are counted until there are enough for a comparison.
 """
 
@@ -98,9 +99,10 @@ def watch_fleet(
             instances.
     """
     live, display = make_display(output)
+    only = services or epoch.predicate.scope.services
 
     async def job(peers: Sequence[Peer]) -> tuple[FleetView, Sequence[Instance]]:
-        fleet = LiveFleet(peers, target.trust.domain)
+        fleet = LiveFleet(peers, target.trust.domain, only=only)
         view = await _watch(fleet, epoch, services, timeout_ms, check, display)
         return view, [one for one in fleet.instances if _is_in_scope(one, epoch, services)]
 
@@ -178,7 +180,8 @@ async def _watch(
                 count.add(one.body, serves_epoch=_serves_epoch(one, epoch))
         elapsed_ms = round(((arrived_s or loop.time()) - began_s) * 1000)
         view = view_fleet(fleet.instances, epoch, elapsed_ms, services)
-        view = replace(view, denials=count.compare())
+        gaps = fleet.list_gaps(frozenset(epoch.predicate.scope.instances))
+        view = replace(view, missing=[*view.missing, *gaps], denials=count.compare())
         display.update(view)
         if any(one.has_clearly_risen for one in view.denials):
             return view

@@ -1,18 +1,20 @@
 """Wait in a command until the state of each sidecar is known, and print warnings."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from collections.abc import Set as AbstractSet
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.output import console
-from sidecar.core.issuer.fleet import INSTANCES_MAX
+from sidecar.cli.output.console import CliError
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
 from sidecar.fleet_view.names import list_names
 
 POLL_S = 0.1
+GAP_ADVICE = "look at the fleet with epochgate status --fleet, or select services with --service"
 
 
 class LiveFleet(FleetWatch):
@@ -22,24 +24,37 @@ class LiveFleet(FleetWatch):
         peers: The peers to read.
         domain: Name of the domain.
         services: Only the sidecars of these services are returned; all if there is none.
+        issuers: IDs of the beat keys; see `FleetReader`.
+        only: The services that matter, if sidecars of others may be returned too.
+
+    Attributes:
+        reader: Knows what the last read has left out.
     """
 
     def __init__(
-        self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = ()
-    ) -> None:
+        self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = (),
+        issuers: Collection[str] = (), *, only: Collection[str] = (),
+    ) -> None:  # fmt: skip
         super().__init__(services)
-        # Each read verifies all new reports. Otherwise the sidecars of a large fleet look silent.
-        self._reader = FleetReader(peers, domain, INSTANCES_MAX * len(peers))
+        self.reader = FleetReader(peers, domain, services or only, issuers)
+        self._peer_count = len(peers)
+
+    def list_gaps(self, roster: AbstractSet[str] = frozenset()) -> list[str]:
+        """Return why sidecars may be missing; if there is a roster, only its keys matter."""
+        if len(self.failures) == self._peer_count:
+            return ["no peer returns the reports"]
+        is_known = roster and roster <= {one.member.key_id for one in self.instances}
+        return [] if is_known else self.reader.gaps
 
     @property
     def failures(self) -> dict[str, str]:
         """Peer -> why it did not answer the last read."""
-        return self._reader.failures
+        return self.reader.failures
 
     async def read(self) -> list[Instance]:
         """Read all peers once, and return the instances."""
         now = clock.now()
-        return self.update(await self._reader.read(now), now)
+        return self.update(await self.reader.read(now), now)
 
     async def settle(self) -> list[Instance]:
         """Read until each sidecar has sent a new report or is silent, and return the instances."""
@@ -62,6 +77,9 @@ class LiveFleet(FleetWatch):
     async def _read_with_note(self) -> None:
         has_failed = bool(self.failures)
         await self.read()
+        if self.reader.has_wrong_account:
+            why = explain_failures(self.failures)
+            raise CliError(f"the fleet cannot be read {why}", console.UNAVAILABLE)
         if self.failures and not has_failed:
             why = explain_failures(self.failures)
             console.print_text(f"note: not all peers return reports {why}", err=True)

@@ -41,6 +41,9 @@ class Overview:
     watch: AuthorityWatch
     failed: dict[str, str]
     enforcement: Mapping[str, Enforcement] = field(default_factory=dict)  # by name of the sidecar
+    gaps: Sequence[str] = ()  # why sidecars may be missing
+    surplus: Mapping[str, Sequence[str]] = field(default_factory=dict)  # names by service
+    is_unreadable: bool = False  # peers have answered, but none of them with the reports
 
 
 def print_fleet(
@@ -55,14 +58,15 @@ def print_fleet(
         one_line: Whether JSON is printed as one line.
 
     Raises:
-        CliError: no peer answered.
+        CliError: no peer returned the reports.
     """
     target = PeerOptions(None, config, ()).resolve()
     seen = target.run(lambda peers: read_overview(peers, target.trust, services))
     if len(seen.failed) == len(target.addresses):
+        what = "returned the reports" if seen.is_unreadable else "answered"
         why = explain_failures(seen.failed)
-        raise CliError(f"fleet: no peer answered {why}", console.UNAVAILABLE)
-    found = problems.list_problems(seen.instances, seen.watch)
+        raise CliError(f"fleet: no peer {what} {why}", console.UNAVAILABLE)
+    found = [*seen.gaps, *problems.list_problems(seen.instances, seen.watch)]
     if output == "json":
         (console.print_json_line if one_line else console.print_json)({
             "instances": [
@@ -72,6 +76,8 @@ def print_fleet(
             "failed": seen.failed,
             "authorities": {one.name: describe_authority(one) for one in seen.watch.authorities},
             "problems": found,
+            "complete": not seen.gaps,
+            "left_out": seen.surplus,
         })  # fmt: skip
         return
     console.table(HEADERS, (_cells(one, seen.enforcement.get(one.name)) for one in seen.instances))
@@ -100,17 +106,22 @@ async def read_overview(
         trust = await peer_objects.find_newest_trust(peers, trust, clock.now().wall)
     except CeremonyError as error:
         console.print_text(f"warning: {error}", err=True)
-    live, loop = LiveFleet(peers, trust.domain, services), asyncio.get_running_loop()
+    live = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
+    loop, reader = asyncio.get_running_loop(), live.reader
     ends_s = loop.time() + CONFIRM_MAX_MS / 1000 + 2 * POLL_S
     while True:
         is_last = loop.time() >= ends_s
         watch.update(await _read_beats(peers, trust), clock.now())
         await live.read()
-        if is_last or (live.is_settled and _is_settled(watch, live.instances)):
+        is_read = not reader.gaps or reader.surplus
+        if is_last or (is_read and live.is_settled and _is_settled(watch, live.instances)):
             add_reported_silence(watch, live.instances)
             working = [peer for peer in peers if peer.id not in live.failures]
             words = await read_enforcement(working, trust, live.instances)
-            return Overview(live.instances, watch, failed | live.failures, words)
+            return Overview(
+                live.instances, watch, failed | live.failures, words, reader.gaps, reader.surplus,
+                is_unreadable=not working,
+            )  # fmt: skip
         await asyncio.sleep(POLL_S)
 
 

@@ -3,6 +3,8 @@
 import asyncio
 from collections.abc import Sequence
 
+import click
+
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.issuer_driver import PeerLike
@@ -10,26 +12,39 @@ from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.output import console
 from sidecar.core.instant import WallMs
-from sidecar.core.issuer.fleet import NEW_MAX, Member
-from sidecar.core.objects.trust import Trust
+from sidecar.core.issuer.fleet import Member
+from sidecar.core.objects.trust import Role, Trust
 
 POLL_S = 0.1
 RECENT_MS = 60_000
 
 
 async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> list[Member]:
-    """Return the instances that report now, by name. Peers that don't answer are left out."""
-    reader = FleetReader(peers, trust.domain)
+    """Return the instances that report now, by name, and warn if some may be missing.
+
+    This never fails, because no pod may keep a command from signing.
+    """
+    reader = FleetReader(peers, trust.domain, issuers=trust.keys[Role.BEAT])
     members = await reader.read(clock.now())
-    known = 0
-    # One read verifies only a limited number of reports.
-    while len(members) > known and reader.fleet.verified >= NEW_MAX // len(peers):
-        known, members = len(members), await reader.read(clock.now())
+    if reader.gaps and not reader.surplus:  # a hash with junk is read in another way the next time
+        members = await reader.read(clock.now())
+    if reader.has_wrong_account:
+        _warn_once(f"the fleet cannot be read {explain_failures(reader.failures)}")
+    for gap in reader.gaps:
+        _warn_once(f"this command does not see all sidecars: {gap}")
     recent = [member for member in members if member.report.body.sent_at > now - RECENT_MS]
     # A running authority removes old reports. An old date then means that a clock is wrong.
     if len(recent) < len(members) and await peer_objects.read_beats(peers, trust, now):
         return members
     return recent
+
+
+def _warn_once(text: str) -> None:
+    context = click.get_current_context(silent=True)
+    printed: set[str] = context.meta.setdefault(__name__, set()) if context else set()
+    if text not in printed:
+        printed.add(text)
+        console.print_text(f"warning: {text}", err=True)
 
 
 def count_instances(part: int, total: int) -> str:

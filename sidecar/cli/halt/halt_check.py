@@ -15,12 +15,14 @@ from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
+from sidecar.cli.fleet_status.live_fleet import GAP_ADVICE
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.objects import report
+from sidecar.core.objects.trust import Role
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
 
@@ -59,16 +61,19 @@ def halt_check(
     target = options.resolve()
     signers = load_keys(keys)
 
-    async def job(peers: Sequence[Peer]) -> Quoted:
-        watch = FleetReader(peers, target.trust.domain)
+    async def job(peers: Sequence[Peer]) -> tuple[Quoted, list[str]]:
         now = clock.now()
         trust = await peer_objects.find_newest_trust(peers, target.trust, now.wall)
+        only = [service] if service else []
+        watch = FleetReader(peers, trust.domain, only, trust.keys[Role.BEAT])
         services = {member.report.body.service for member in await watch.read(now)}
         if len(watch.failures) == len(peers):
             why = explain_failures(watch.failures)
-            raise CliError(f"halt-check: no peer answered {why}", console.UNAVAILABLE)
+            what = "returned the reports" if watch.has_wrong_account else "answered"
+            raise CliError(f"halt-check: no peer {what} {why}", console.UNAVAILABLE)
         if service is not None and service not in services:
-            hint = suggest_name(service, services)
+            everybody = await FleetReader(peers, trust.domain).read(clock.now())
+            hint = suggest_name(service, {member.report.body.service for member in everybody})
             console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
         challenge = _fresh_challenge()
         order = object_signer.make_order(
@@ -80,15 +85,21 @@ def halt_check(
         if peer_objects.OK not in results.values():
             why = explain_failures(results)
             raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
-        return await _wait_for_quotes(
-            watch, challenge, service, began_s, began_s + timeout_ms / 1000
-        )
+        ends_s = began_s + timeout_ms / 1000
+        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch.gaps
 
     try:
-        quoted = target.run(job)
+        quoted, gaps = target.run(job)
     except CeremonyError as error:
         raise CliError(f"halt-check: {error}", console.BAD_DATA) from None
-    _print_quotes(quoted, output)
+    _print_quotes(quoted, gaps, output)
+    _check_quotes(quoted, gaps, timeout_ms)
+
+
+def _check_quotes(quoted: Quoted, gaps: Sequence[str], timeout_ms: int) -> None:
+    if gaps:
+        problem = f"cannot look at all sidecars: {'; '.join(gaps)}; {GAP_ADVICE}"
+        raise CliError(f"halt-check: {problem}", console.TIMED_OUT)
     missing = [name for name, ms in quoted.items() if ms is None]
     if missing or not quoted:
         missing_names = ", ".join(missing) or "no instance reports"
@@ -117,14 +128,15 @@ async def _wait_for_quotes(
         for left_name in quoted.keys() - {member.name for member in members_asked}:
             if quoted[left_name] is None:
                 del quoted[left_name]
-        if quoted and None not in quoted.values():
+        if quoted and None not in quoted.values() and not watch.gaps:
             break
     return quoted
 
 
-def _print_quotes(quoted: Quoted, output: str) -> None:
+def _print_quotes(quoted: Quoted, gaps: Sequence[str], output: str) -> None:
     if output == "json":
-        console.print_json({"quoted": quoted, "ok": bool(quoted) and None not in quoted.values()})
+        is_ok = bool(quoted) and None not in quoted.values() and not gaps
+        console.print_json({"quoted": quoted, "ok": is_ok})
         return
     rows = [(name, "unknown" if ms is None else f"{ms} ms") for name, ms in sorted(quoted.items())]
     console.table(("instance", "quoted after"), rows)

@@ -11,12 +11,14 @@ import click
 
 from sidecar.audit_report.logs import remembered
 from sidecar.audit_report.logs.remembered import PEER_SUFFIX, Remembered, RememberedError
+from sidecar.authority.instances.all_checkpoints import PeerNotes, read_all
 from sidecar.authority.signing import peer_objects
 from sidecar.cli.options.common_options import EXISTING_PATH, FILE
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError
-from sidecar.core.peers import redis_keys
+from sidecar.core.objects.trust import Role
+from sidecar.core.peers.fault import PeerError
 from sidecar.sync.redis_client import Peer
 
 
@@ -85,21 +87,27 @@ def peer_checkpoints(config: Path) -> dict[str, bytes]:
 
 
 async def _read_peers(target: PeerTarget, peers: Sequence[Peer]) -> dict[str, bytes]:
-    hashes = (redis_keys.heads_key(target.trust.domain),)
-    replies = await asyncio.gather(
-        *(peer_objects.read_unverified([peer], hashes=hashes) for peer in peers)
-    )
-    results = {name: result for _, by_peer in replies for name, result in by_peer.items()}
+    results = dict.fromkeys((peer.id for peer in peers), peer_objects.OK)
+
+    async def read(peer: Peer) -> PeerNotes | None:
+        try:
+            return await read_all(peer, target.trust.domain, target.trust.keys[Role.BEAT])
+        except PeerError as error:
+            results[peer.id] = str(error)
+            return None
+
+    replies = await asyncio.gather(*map(read, peers))
     try:
         peer_objects.answering(peers, results, target.trust.body.quorum.r)
     except peer_objects.TooFewPeersError as error:
         problem = f"--config: cannot read the checkpoints that the peers remember: {error}"
         raise CliError(problem, UNAVAILABLE) from None
     files: dict[str, bytes] = {}
-    for peer, (values, _) in zip(peers, replies, strict=True):
-        if results[peer.id] != peer_objects.OK:
-            console.print_text(f"warning: the peer {peer.id}: {results[peer.id]}", err=True)
-            continue
-        name = re.sub(r"[^A-Za-z0-9-]", "-", peer.id) + PEER_SUFFIX
-        files[name] = files.get(name, b"") + b"".join(value + b"\n" for value in values)
+    for peer, found in zip(peers, replies, strict=True):
+        for problem in [results[peer.id]] if found is None else found.gaps:
+            console.print_text(f"warning: the peer {peer.id}: {problem}", err=True)
+        if found is not None:
+            name = re.sub(r"[^A-Za-z0-9-]", "-", peer.id) + PEER_SUFFIX
+            notes = b"".join(value + b"\n" for value in found.unverified_notes)
+            files[name] = files.get(name, b"") + notes
     return files

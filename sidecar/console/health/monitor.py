@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
+from sidecar.authority.fleet import FleetReader
 from sidecar.clock import Clock
 from sidecar.console.health.history import History, sample
 from sidecar.console.health.reading import Reading, Replies, read_reports
@@ -16,9 +17,11 @@ from sidecar.console.health.sightings import Sighting, Tracker
 from sidecar.console.peers import PERIOD_S, PeerWatcher
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.lease.authority_watch import AuthorityWatch, Beats
+from sidecar.core.objects.trust import Role
 from sidecar.fleet_view.authorities import beats_read
 
 READ_TIMEOUT_MS = 5_000  # the reports of a large fleet take several megabytes
+SEARCH_MS = 500  # a longer search for new instances continues in the next read
 FIRST_PAUSE_S = 0.3  # a sidecar reports every 250 ms by default
 PAUSE_MIN_S, PAUSE_MAX_S = 0.2, 0.7
 PAUSE_HURRIED_S = 0.02
@@ -35,11 +38,13 @@ class Observation:
         at: Both clocks before that read.
         sightings: The instances, by name.
         departed: See `Tracker`.
+        gaps: Why instances may be missing.
     """
 
     at: Now
     sightings: Sequence[Sighting]
     departed: Sequence[str] = ()
+    gaps: Sequence[str] = ()
 
 
 def pause_s(read_s: float, ttl_s: float) -> float:
@@ -109,32 +114,39 @@ class Monitor:
 
     async def _read_while_needed(self) -> None:
         reading, loop = None, asyncio.get_running_loop()
+        reader = self._new_reader()
         while True:
             began_s, trust = loop.time(), self._peers.view.trust
-            replies = await read_reports(
-                self._readers, trust.domain, trust.body.quorum.r, self._now()
-            )
+            replies = await read_reports(reader, trust.body.quorum.r, self._now())
             self.failures = dict(replies.failures)
             if not replies.by_peer:
-                reading = None
+                reading, reader = None, self._new_reader()
             elif reading is None:
-                reading = Reading(trust.domain, replies)
+                reading = Reading(replies)
                 await asyncio.sleep(began_s + FIRST_PAUSE_S - loop.time())
                 continue
             else:
-                await self._add(reading, replies)
+                await self._add(reader, reading, replies)
             self._is_current.set()
             self._on_read()
             await asyncio.sleep(pause_s(loop.time() - began_s, self._peers.ttl_ms / 1000))
             if not self._has_visitors() and (reading is None or reading.is_settled):
                 return
 
-    async def _add(self, reading: Reading, replies: Replies) -> None:
+    def _new_reader(self) -> FleetReader:
+        trust = self._peers.view.trust
+        return FleetReader(
+            self._readers, trust.domain, (), trust.keys[Role.BEAT], time_ms=SEARCH_MS
+        )
+
+    async def _add(self, reader: FleetReader, reading: Reading, replies: Replies) -> None:
         def verify() -> list[Sighting]:
-            return self._tracker.add(reading.add(replies), replies.sent, reading.pause_ms)
+            instances = reading.add(replies, reader.verify(replies.sent))
+            return self._tracker.add(instances, replies.sent, reading.pause_ms)
 
         sightings = await asyncio.to_thread(verify)
-        self._observation = Observation(replies.sent, sightings, sorted(self._tracker.departed))
+        departed = sorted(self._tracker.departed)
+        self._observation = Observation(replies.sent, sightings, departed, reader.gaps)
         if reading.is_settled:
             self.history.add(sample(sightings, replies.sent.wall))
 

@@ -3,7 +3,7 @@
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 
-from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet import SILENT, WRONG_ACCOUNT
 from sidecar.console.health import advice, census, connections, differences, history, validations
 from sidecar.console.health.census import Entry
 from sidecar.console.health.monitor import Monitor, Observation
@@ -20,6 +20,7 @@ COLUMNS = (
 WARNINGS_MAX = 8
 COMPARISONS_MAX = 12
 FAULTS_MAX = 4
+SEE_FLEET = "see: epochgate status --fleet"
 
 
 def describe_fleet(
@@ -34,7 +35,8 @@ def describe_fleet(
         for name in comparison.others:
             notes[name].append(comparison.what)
     found = problems.list_causes(live, watch)
-    warnings = [*_ignored_halts(entries), *found, *problems.list_failing_workers(live)]
+    gaps = [f"{observation.gaps[0]}; {SEE_FLEET}"] if observation and observation.gaps else []
+    warnings = [*_ignored_halts(entries), *gaps, *found, *problems.list_failing_workers(live)]
     warnings += _own_warnings(context, observation)
     causes = _group_causes(entries)
     return {
@@ -160,6 +162,11 @@ def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str
 def _describe_failure(context: Context, failures: Mapping[str, str]) -> str | None:
     if len(failures) < len(context.peers.statuses):
         return None
+    if WRONG_ACCOUNT in failures.values():
+        return (
+            "The console's account on the peers cannot list what pods have written. The sidecars "
+            "may still serve. Use the account viewer in the console's configuration."
+        )
     results = "; ".join(f"{peer}: {result}" for peer, result in failures.items())
     return (
         f"No peer returns the reports ({results}). The sidecars may still serve. Check that the "

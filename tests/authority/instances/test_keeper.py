@@ -40,13 +40,16 @@ class Authority:
     def __init__(self, state_dir, server, at, key):
         self.at, self.conditions, self.complaints = at, {}, []
         self.trust, self.fleet = builders.make_trust(), fleet.Fleet(DOMAIN, 10_000)
-        self.server, self.peers = server, [Peer(server.address(), 5000) for _ in range(2)]
-        self.folder = ListFolder(state_dir)
+        self.server, self.peers = server, [Peer(server.address(f"p{n}"), 5000) for n in (1, 2)]
+        self.folder, self.pods = ListFolder(state_dir), {}
         self.keeper = InstanceKeeper(
             self.folder, self, self.peers,
             Keys(lambda: builders.signer(Role.LOG, key), lambda: KEYS),
             clock=lambda: builders.now(self.at), complain=self.complaints.append,
         )  # fmt: skip
+
+    def pod_keys(self, key_id):
+        return self.pods.get(key_id, {})
 
     def set_condition(self, condition, detail):
         self.conditions[condition] = detail

@@ -4,6 +4,7 @@ from sidecar.console.health import census
 from sidecar.console.health.monitor import Observation
 from sidecar.console.health.reading import Reading, Replies
 from sidecar.console.health.sightings import Tracker
+from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Fleet
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark
 from tests import builders
@@ -29,14 +30,16 @@ class Reads:
     """Begins with an unverified read at time 0, as the console does."""
 
     def __init__(self, *first):
-        self.reading = Reading(builders.DOMAIN, Replies(now(), {"p1": first}, {"p2": "down"}))
+        self.reading = Reading(Replies(now(), {"p1": first}, {"p2": "down"}))
+        self.fleet = Fleet(builders.DOMAIN, KEEP_MIN_MS, 2 * INSTANCES_MAX)
         self.tracker = Tracker()
         self.observation = None
 
     def read(self, at_ms, *reports, second_peer=()):
         """Return the entries after a read of these reports."""
         replies = Replies(now(at_ms), {"p1": reports, "p2": second_peer}, {})
-        instances = self.reading.add(replies)
+        self.fleet.update(replies.by_peer.values(), replies.sent)
+        instances = self.reading.add(replies, self.fleet.members)
         sightings = self.tracker.add(instances, replies.sent, self.reading.pause_ms)
         self.observation = Observation(replies.sent, sightings)
         return self.entries(at_ms)

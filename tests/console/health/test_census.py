@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from sidecar.authority.fleet import FleetReader
 from sidecar.console.health import advice, census, differences, overview, validations
 from sidecar.console.health.history import SPAN_MS, STEP_MS, History, Sample, sample
 from sidecar.console.health.monitor import pause_s
@@ -162,19 +163,19 @@ class FakePeer:
     def __init__(self, name, answer):
         self.id, self._answer = name, answer
 
-    async def read(self, strings, hashes, max_bytes, tag):
+    async def run(self, commands, max_bytes, tag, value_max_bytes=None):
         if self._answer is None:
             await asyncio.Event().wait()
         if isinstance(self._answer, PeerError):
             raise self._answer
-        return {hashes[0]: self._answer}
+        return [[b"0", []] if line[0] == "SCAN" else list(self._answer) for line in commands]
 
 
 async def test_a_peer_that_hangs_or_fails_does_not_hold_back_the_others():
-    answers = {"a": (b"1",), "b": (), "c": None, "d": PeerError(PeerFault.DENIED, "no")}
+    answers = {"a": (b"1" * 300,), "b": (), "c": None, "d": PeerError(PeerFault.DENIED, "no")}
     peers = [FakePeer(*pair) for pair in answers.items()]
-    replies = await asyncio.wait_for(read_reports(peers, "test", 2, now()), 30)
-    assert replies.by_peer == {"a": (b"1",), "b": ()}
+    replies = await asyncio.wait_for(read_reports(FleetReader(peers, "test"), 2, now()), 30)
+    assert replies.by_peer == {"a": [b"1" * 300], "b": []}
     assert sorted(replies.failures) == ["c", "d"]
 
 
