@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sidecar.authority.issuer_driver import IssuerStatus
-from sidecar.cli.status import status
+from sidecar.cli.status import STATE, status
 from sidecar.telemetry import authority_metrics, http_server, status_port
 from sidecar.telemetry.state import describe
 from tests import builders
@@ -248,3 +248,12 @@ def test_a_server_without_http_is_bad_data():
         thread.join()
     assert done.exit_code == 65
     assert "'220 mail' is no HTTP" in done.stderr
+
+
+def test_the_state_of_a_large_authority_arrives_whole_up_to_a_limit(
+    port: Port, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    port.state = {"fleet": {"instances": [{"instance": "x" * 400}] * 4096}}
+    assert json.loads(port.ask("-o", "json").stdout) == port.state
+    monkeypatch.setattr("sidecar.cli.status.STATE", replace(STATE, max_bytes=1024))
+    assert "the answer is larger than 1 KiB" in port.ask().stderr

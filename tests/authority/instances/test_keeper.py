@@ -16,6 +16,7 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.objects.report import AuditHead
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.sync import redis_connector
 from sidecar.sync.redis_client import Peer
 from tests import builders
@@ -217,3 +218,31 @@ async def test_a_nearly_full_disk_is_a_condition_and_is_left_to_the_beats(start,
     await authority.keeper.finish()
     assert "nearly full" in authority.conditions[Condition.INSTANCES_UNWRITTEN]
     assert not day_list.find(authority.folder.path)
+
+
+async def test_checkpoints_in_the_keys_of_a_pod_count_only_for_its_own_logs(start):
+    authority = start()
+    keys = {number: PodKeys(DOMAIN, "model", str(number) * 32) for number in (1, 2)}
+    authority.pods = {builders.instance_key(n).key_id: {"p2": keys[n]} for n in keys}
+    for number, log, name, size in (
+        (1, 0, origin(1, "-follower"), 5), (1, 2, origin(1, "-worker-0"), 7),
+        (2, 0, origin(1, "-follower"), 99),
+    ):  # fmt: skip
+        stated = Checkpoint(name, size, bytes(32))
+        note = checkpoints.sign_checkpoint(stated, builders.instance_key(number))
+        authority.server.do("SET", keys[number].log(log), note)
+    authority.read(500, report(1, "-follower"), report(2))
+    await authority.keeper.read_checkpoints()
+    assert sizes(await authority.written()) == {
+        origin(1, "-follower"): 5, origin(1, "-worker-0"): 7, origin(2): 1,
+    }  # fmt: skip
+
+
+async def test_many_new_instances_of_one_service_do_not_delay_the_others(start, monkeypatch):
+    monkeypatch.setattr(checkpoint_reader, "URGENT_MAX", 2)
+    authority = start()
+    authority.read(400, *(report(number, service="evil") for number in range(2, 9)))
+    authority.read(500, report(1))
+    authority.store(origin(1), 4, 1)
+    await authority.keeper.read_checkpoints()
+    assert sizes(await authority.written())[origin(1)] == 4

@@ -74,3 +74,17 @@ def test_a_log_that_was_cut_keeps_its_longest_checkpoint():
         head = AuditHead(origin=f"epochgate/test/{name(1)}", size=size, root="1" * 64)
         day.add_report(builders.report_body(1, audit=head), 0, 0)
     assert day.body(None).instances[0].logs[0].size == 5
+
+
+def test_a_service_that_invents_instances_and_logs_leaves_room_for_others(monkeypatch):
+    monkeypatch.setattr(tracker, "INSTANCES_MAX", 4)
+    monkeypatch.setattr(tracker, "LOGS_MAX", 8)
+    day = new_day()
+    for number in range(1, 12):
+        add(day, number, service="evil", counters={"workers": 64})
+    assert add(day, 20, service="chat")
+    restarted = new_day()
+    assert add(restarted, 21, service="chat")
+    restarted.merge(day.body(None))
+    logs = {one.instance: len(one.logs) for one in restarted.body(None).instances}
+    assert (len(logs), logs[name(20)], logs[name(21)]) == (6, 1, 1)
