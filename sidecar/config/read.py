@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from sidecar import file_kind
+from sidecar import bounded_read, file_kind
 from sidecar.config import sections, value, yaml_document
 from sidecar.config.check import within_file
 from sidecar.config.field import Field, Unit
@@ -25,7 +25,7 @@ from sidecar.config.keys import (
     SIDECAR,
     TABLES,
 )
-from sidecar.config.problem import ConfigError, Problem, suggestion
+from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem, suggestion
 from sidecar.config.roles import console
 from sidecar.config.roles.console import CONSOLE, ConsoleConfig
 from sidecar.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
@@ -193,7 +193,7 @@ class _ConfigReader:
 
     def _check_keys(self, node: Table, prefix: str, keys: tuple[str, ...]) -> None:
         for key in node.items:
-            if key not in keys:
+            if key not in keys and len(self.problems) <= PROBLEMS_MAX:
                 path = f"{prefix}.{key}" if prefix else key
                 message = "unknown key" + suggestion(key, keys)
                 self.problems.append(Problem(path, message, node.keys[key]))
@@ -316,7 +316,7 @@ def _parse(path: Path, *kinds: str) -> Table:
     if other := file_kind.mismatch(path, *(file_kind.BY_NAME[kind] for kind in kinds)):
         raise ConfigError([Problem("", other, str(path))])
     try:
-        raw = path.read_bytes()
+        raw = bounded_read.CONFIGURATION.read(path)
     except (OSError, ValueError) as error:
         why = error.strerror if isinstance(error, OSError) else error
         raise ConfigError([Problem("", f"cannot be read: {why}", str(path))]) from None

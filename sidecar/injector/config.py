@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from sidecar import bounded_read
 from sidecar.config import units, yaml_document
 from sidecar.config.credential_files import ServerTlsFiles
 from sidecar.config.problem import ConfigError, Problem, suggestion
@@ -82,7 +83,7 @@ def read(path: Path, environment: Mapping[str, str]) -> InjectorConfig:
 
 def _spec(path: Path) -> Table:
     try:
-        raw = path.read_bytes()
+        raw = bounded_read.CONFIGURATION.read(path)
     except OSError as error:
         raise ConfigError([Problem("", f"cannot be read: {error.strerror}", str(path))]) from None
     document = yaml_document.parse(yaml_document.decode(raw, str(path)), str(path))

@@ -8,13 +8,14 @@ from typing import Any
 
 import yaml
 
-from sidecar import saved_text
+from sidecar import bounded_read, saved_text
 from sidecar.cli import bundled_files, kubectl
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.scaffold import accounts, keys
+from sidecar.config.as_written import yaml_limits
 from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Role, TrustBody
 from sidecar.core.reason import ProtocolError
@@ -76,7 +77,9 @@ class Release:
         """
         file = folder / VALUES_FILE
         try:
-            values = yaml.safe_load(saved_text.decode(file.read_bytes())) or {}
+            values = (
+                yaml_limits.load(saved_text.decode(bounded_read.CONFIGURATION.read(file))) or {}
+            )
         except (FileNotFoundError, NotADirectoryError):
             message = f"{file} does not exist; name a folder of `epochgate init FOLDER --for helm`"
             raise CliError(message, console.USAGE) from None
@@ -164,7 +167,7 @@ class Release:
         self._helm("upgrade", "--install")
 
     def _helm(self, *command: str) -> None:
-        trust = saved_text.compact_json((self.folder / keys.TRUST_FILE).read_bytes()).decode()
+        trust = saved_text.read_signed(self.folder / keys.TRUST_FILE).decode()
         kubectl.run(
             *command, NAME, str(bundled_files.path("deploy/helm")), f"--namespace={NAMESPACE}",
             "--values=-", program="helm", stdin=yaml.safe_dump(self.values | {"trust": trust}),
@@ -172,7 +175,7 @@ class Release:
 
     def _read_secret(self, name: str, file: str) -> bytes:
         try:
-            return (self.folder / file).read_bytes()
+            return bounded_read.CREDENTIALS.read(self.folder / file)
         except FileNotFoundError:
             raise CliError(
                 f"the Secret {name} does not exist in the namespace {NAMESPACE}, and neither does "
