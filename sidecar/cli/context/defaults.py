@@ -97,6 +97,7 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
         ("halts", "wait", "epoch show", "epoch history", "policy publish", "trust publish"), _PEERS
     ),
     "peers accounts": (_AUTHORITY,),
+    "cluster drop-shared": _PEERS,
     "epoch verify": (_TRUST,),
     **dict.fromkeys(
         ("trust add-key", "trust revoke", "trust set", "trust set-threshold", "trust renew"), _DRAFT
