@@ -79,3 +79,20 @@ async def test_a_peer_tells_its_time(valkeys) -> None:
         assert before <= await peer.read_time_ms(b"tag") <= clock.now().wall
     finally:
         peer.close()
+
+
+def test_sidecars_that_one_pod_invents_do_not_outvote_the_others() -> None:
+    clocks = Clocks()
+    assert clocks.look([0, *[60_000] * 5], [0] * 3) == ""
+    assert (clocks.check.is_right, clocks.check.ahead_ms) == (True, 0)
+
+
+def test_most_sidecars_decide_if_the_peers_confirm_them() -> None:
+    assert "2 of 3 sidecars and 3 of 3 peers" in Clocks().look([0, 9000, 9000], [9000] * 3)
+
+
+def test_sidecars_cannot_confirm_a_clock_against_the_peers() -> None:
+    """A waiting process with a confirmed clock replaces a signer whose clock differs."""
+    clocks = Clocks()
+    clocks.look([0] * 5, [60_000] * 3)
+    assert not clocks.check.is_right

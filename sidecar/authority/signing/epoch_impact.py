@@ -101,6 +101,16 @@ def _risks(
     return risks
 
 
+def divergence_warnings(max_diverged: int | None, roster: Sequence[str]) -> list[str]:
+    """Return a warning if an epoch limits divergence but lists no instances."""
+    if max_diverged is None or roster:
+        return []
+    return [
+        f"--max-diverged {max_diverged} has no effect, because the epoch lists no instances and "
+        "any pod could invent some; list them with `epoch issue --instance`"
+    ]
+
+
 def _by_service(members: Sequence[Member]) -> dict[str, list[Member]]:
     groups: dict[str, list[Member]] = {}
     for member in members:
@@ -164,7 +174,7 @@ def _divergence(
     plan: EpochPlan, members: Sequence[Member], denials: dict[str, Denial]
 ) -> Iterator[Denial]:
     # An instance that gets no lease under the epoch keeps reporting another one.
-    roster = set(plan.instances) or {member.key_id for member in members}
+    roster = set(plan.instances)
     count = len(roster - {member.key_id for member in members if member.name not in denials})
     if plan.max_diverged is not None and count > plan.max_diverged:
         yield Denial(

@@ -187,6 +187,10 @@ class RogueAuthority:
             proofs[item.body.instance] = canonical.dump(proof)
         self.send_beat(raw, proofs=proofs)
 
+    def reporting_keys(self) -> tuple[str, ...]:
+        """Return the key IDs of the instances that the next beat covers."""
+        return tuple(sorted(item.key_id for item in self._covered_reports()))
+
     def report_counts(self) -> list[int]:
         """Return the number of reports that it has seen of each instance."""
         return [len(reports) for reports in self._reports.values()]

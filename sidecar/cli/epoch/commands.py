@@ -119,7 +119,8 @@ def epoch() -> None:
 @click.option("--max-diverged", type=click.IntRange(0), show_default="no limit",
               help="Maximum number of missing or outdated sidecars. If the number is higher, "
                    "sidecars deny requests. A sidecar is outdated until it uses the current epoch "
-                   "and the current trust document.")  # fmt: skip
+                   "and the current trust document. Only sidecars that --instance lists are "
+                   "counted, so without it the option has no effect.")  # fmt: skip
 @click.option("--max-checkpoint-age", "max_checkpoint_age_ms", default=0, type=DURATION,
               show_default="no limit",
               help="Maximum time that an audit record may wait for a signed checkpoint, such as "

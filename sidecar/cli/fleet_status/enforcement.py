@@ -6,6 +6,8 @@ from functools import cache
 
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.epoch_impact import divergence_warnings
+from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import enforcement
@@ -49,3 +51,19 @@ async def read_enforcement(
         else:
             words[one.name] = of_policy(policy)
     return words
+
+
+async def read_epoch_warnings(
+    peers: Sequence[Peer], trust: Trust, beats: Sequence[Beat]
+) -> list[str]:
+    """Return what has no effect in the newest epoch that verified beats name."""
+    if not beats:
+        return []
+    sha256 = max((beat.body.epoch for beat in beats), key=lambda mark: mark.seq).sha256
+    key = redis_keys.epoch_key(trust.domain, sha256)
+    raws, _ = await peer_objects.read_unverified(peers, (key,))
+    for raw in raws:
+        if epoch := peer_objects.open_linked(raw, sha256):
+            signed = epoch.predicate
+            return divergence_warnings(signed.telemetry.max_diverged, signed.scope.instances)
+    return []

@@ -9,6 +9,8 @@ Rules:
 * The first time, the whole hash is removed, because it may contain proofs of an earlier process.
 * Blocks are written for each beat. Of the index, a peer gets only the changes, if it still holds
   the previous beat of this process. Otherwise it gets all of it, because it may have lost some.
+* The index of an earlier process is removed after the first beat. Before it, another process may
+  be the signer, which would not notice the loss.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,7 +23,7 @@ from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import redis_keys
 
-INDEX_BEATS = 64  # the whole index is written this often anyway
+INDEX_BEATS = 4  # the whole index is written this often, in case a peer lost it unnoticed
 
 
 class ReportProofs:
@@ -53,11 +55,13 @@ class ReportProofs:
         key = redis_keys.proofs_key(self._domain, self._key_id)
         lines: list[WriteCommand] = []
         if self._names is None:
-            # In commands of their own, because an old account may remove only the first hash.
-            lines += [("DEL", key), ("DEL", self._index_key), ("DEL", self._leaves_key)]
+            lines.append(("DEL", key))
         elif self._gone:
             lines.append(("HDEL", key, *sorted(self._gone)))
-        if self._unindexed:
+        if self._beats == 1 and self._beat_sha256 is not None:
+            lines.append(("DEL", self._index_key))
+            self._beat_sha256 = None
+        elif self._unindexed:
             lines.append(("HDEL", self._index_key, *sorted(self._unindexed)))
         self._gone, self._unindexed = set(), set()
         if forgotten := tuple(unlisted):

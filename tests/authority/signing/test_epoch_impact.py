@@ -43,6 +43,7 @@ FLEET = ReportingFleet([ONE, member(2)], interval_ms=500, skew_ms=500)
     ("changes", "first", "second"),
     [
         ({"max_diverged": 0}, None, None),
+        ({"services": ("chat",), "max_diverged": 0}, None, Reason.SERVICE_NOT_AUTHORIZED),
         ({"services": ("chat",)}, None, Reason.SERVICE_NOT_AUTHORIZED),
         ({"regions": ("eu",)}, None, Reason.REGION_NOT_AUTHORIZED),
         (policy(budgets={"regions": ["eu"]}), None, Reason.REGION_NOT_AUTHORIZED),

@@ -29,8 +29,7 @@ def test_the_proofs_of_a_beat_are_written_before_it() -> None:
 
 def test_proofs_of_an_earlier_process_are_removed_once_before_the_first_beat() -> None:
     proofs = ReportProofs("test", KEY_ID)
-    keys = PROOFS, redis_keys.index_key("test", KEY_ID), redis_keys.leaves_key("test", KEY_ID)
-    assert proofs.cleanup_commands(()) == tuple(("DEL", key) for key in keys)
+    assert proofs.cleanup_commands(()) == (("DEL", PROOFS),)
     proofs.proof_commands(census(1), BEAT)
     assert proofs.cleanup_commands(()) == ()
 

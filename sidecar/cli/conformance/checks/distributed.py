@@ -150,14 +150,17 @@ async def two_epochs(deployment: Deployment) -> str:
 async def diverged_fleet(deployment: Deployment) -> str:
     """Report more diverged instances than the epoch tolerates."""
     async with deployment.replaced_authority() as rogue:
-        before = rogue.newest_epoch().predicate.telemetry
-        demand = msgspec.structs.replace(before, max_diverged=0)
-        await deployment.wait_until_served(rogue.publish_epoch(telemetry=demand))
+        before = rogue.newest_epoch().predicate
+        demand = msgspec.structs.replace(before.telemetry, max_diverged=0)
+        # Authorities count diverged instances only if the epoch lists them.
+        listed = msgspec.structs.replace(before.scope, instances=rogue.reporting_keys())
+        await deployment.wait_until_served(rogue.publish_epoch(telemetry=demand, scope=listed))
         rogue.diverged = 1
         denial = await until_contained(deployment.view, 8, "EG807")
         rogue.diverged = 0
         await deployment.wait_until_open()
-        await deployment.wait_until_served(rogue.publish_epoch(telemetry=before))
+        restored = rogue.publish_epoch(telemetry=before.telemetry, scope=before.scope)
+        await deployment.wait_until_served(restored)
     return denial
 
 

@@ -252,9 +252,11 @@ class FleetReader:
             newest = max(pod.changed_at or 0 for pod in pods)
             live = [pod for pod in pods if newest - (pod.changed_at or 0) <= self._fleet.silent_ns]
             entries = [pod.entry for pod in live if pod.entry is not None]
-            # An entry that repeats the nonce of the newest report can't have been invented.
-            signed = bytes.fromhex(self._fleet[key_id].report.body.nonce)[:NONCE_BYTES]
-            is_signed = any(entry.nonce == signed for entry in entries)
+            # An entry that repeats the nonce of a new report was neither invented nor kept back.
+            member = self._fleet[key_id]
+            signed = bytes.fromhex(member.report.body.nonce)[:NONCE_BYTES]
+            is_new = now.boot - member.seen_at <= self._fleet.silent_ns // 4
+            is_signed = is_new and any(entry.nonce == signed for entry in entries)
             nonce = signed if is_signed else entries[self._reads % len(entries)].nonce
             nonces[key_id] = nonce, BootNs(newest)
         self._fleet.set_nonces(nonces, now)

@@ -30,6 +30,7 @@ from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal
 SAMPLE_FIELDS = 8192  # names that one read looks at
 NAMES_MAX_BYTES = 2 * 1024 * 1024
 REPORT_MIN_BYTES = 256  # the signature and the ID of its key are nearly as long
+KNOWN_SHARES = 3  # reports that were verified for another peer cost nothing, so more are read
 PAUSE_READS = 4  # between two HVALS that fail or carry long values
 
 _INSTANCE = re.compile(rb"[a-z0-9._-]{1,63}-[0-9a-f]{16}")
@@ -87,7 +88,8 @@ class HashReads:
                 replies = yield Batch([*self._writes, ("HVALS", self._key)])
                 self._take_all(None if replies is None else replies[-1])
             elif self._known or self._writes:
-                reads = [("HGET", self._key, name) for name in self._known]
+                due = rotated(self._known, KNOWN_SHARES * self._turn)[: KNOWN_SHARES * self._share]
+                reads = [("HGET", self._key, name) for name in due]
                 replies = yield Batch([*self._writes, *reads])
                 self._by_name = list(map(Offer, values_in([*(replies or ())])))
             yield None
@@ -111,7 +113,7 @@ class HashReads:
     def offers(self) -> list[Offer]:
         """Return the reports that were read, in the order in which they are to be verified."""
         others = [offer for _, offer in self._others]
-        return in_turn((rotated(self._by_name, self._turn // 2), rotated(others, self._turn)))
+        return in_turn((self._by_name, rotated(others, self._turn)))
 
     def settle(self) -> None:
         """Decide how to read next time, after the fleet has judged the offers."""

@@ -124,8 +124,10 @@ class PodReads:
 
     def search(self) -> Steps:
         """Look for new names, pass after pass, and read their reports."""
-        pattern, cursor, began = f"{pod_keys.prefix(self._domain)}*", b"0", self._began
-        count = SCAN_COUNT
+        prefix = pod_keys.prefix(self._domain)
+        if len(self._services) == 1:  # then the peer does not even send the names of others
+            prefix = pod_keys.service_prefix(self._domain, *self._services)
+        pattern, cursor, began, count = f"{prefix}*", b"0", self._began, SCAN_COUNT
         while True:
             began = self._began if cursor == b"0" else began
             scan = ("SCAN", cursor, "MATCH", pattern, "COUNT", str(count))
