@@ -62,13 +62,16 @@ def test_the_fleet_of_the_latest_beat_is_shown() -> None:
     assert scrape(metrics)["epochgate_authority_fleet_size",] == 0
     counts.fleet_summary = FleetSummary(root="0" * 64, size=7, expected=9, diverged=2)
     counts.reports_verified, counts.trust_version = 70, 3
+    counts.left_out = {"chat": ["b", "c"]}
     found = scrape(metrics)
     assert found["epochgate_authority_fleet_size",] == 7
     assert found["epochgate_authority_fleet_diverged",] == 2
+    assert found["epochgate_authority_fleet_left_out",] == 2
     assert found["epochgate_authority_reports_verified_total",] == 70
     assert found["epochgate_authority_trust_version",] == 3
     assert state(counts, [{"instance": "a"}])["fleet"] == {
         "size": 7, "expected": 9, "diverged": 2, "instances": [{"instance": "a"}],
+        "left_out": {"chat": ["b", "c"]},
     }  # fmt: skip
 
 

@@ -28,7 +28,7 @@ from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.instances.fleet_tree import FleetTree, TreeBuilder
 from sidecar.core.issuer.instances.member import Member, compare_logs, is_newer
 from sidecar.core.issuer.instances.places import Places
-from sidecar.core.issuer.reading.batches import rotated
+from sidecar.core.issuer.instances.turns import rotated
 from sidecar.core.objects import report
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import OrderSet

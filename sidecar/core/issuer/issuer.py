@@ -46,7 +46,6 @@ from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.next_key import KeyChange
 from sidecar.core.issuer.next_trust import TrustSearch
 from sidecar.core.issuer.peer_view import PeerView, PeerViewReader, repair_commands
-from sidecar.core.issuer.reading.batches import REPORTS_MAX_BYTES as REPORTS_MAX_BYTES  # noqa: PLC0414
 from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.issuer.report_proofs import ReportProofs
 from sidecar.core.issuer.standby.claim_exchange import Process

@@ -25,7 +25,8 @@ from sidecar.core.follower.events import PeerFailed, WriteCommand
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.events import AskPeer, Condition, Lane, PeerAnswered
 from sidecar.core.issuer.fleet import Fleet, Offer
-from sidecar.core.issuer.reading.batches import Batch, Steps, in_turn
+from sidecar.core.issuer.instances.turns import in_turn
+from sidecar.core.issuer.reading.batches import Batch, Steps
 from sidecar.core.issuer.reading.hash_reads import HashReads
 from sidecar.core.issuer.reading.head_cleanup import HeadCleanup
 from sidecar.core.issuer.reading.pod_reads import KnownPod, PodReads

@@ -14,14 +14,8 @@ from collections.abc import Sequence
 
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.issuer.fleet import Offer
-from sidecar.core.issuer.reading.batches import (
-    Batch,
-    Steps,
-    in_turn,
-    is_denied,
-    rotated,
-    values_in,
-)
+from sidecar.core.issuer.instances.turns import in_turn, rotated
+from sidecar.core.issuer.reading.batches import Batch, Steps, is_denied, values_in
 from sidecar.core.objects import report
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerFault
@@ -99,9 +93,11 @@ class HashReads:
         while True:
             if self.is_crowded:
                 fields, self._removable = self._removable, []
-                removal = [("HDEL", self._key, *fields)] if fields and self._may_write else []
-                listing = ("HLEN", self._key), ("HRANDFIELD", self._key, str(SAMPLE_FIELDS))
-                replies = yield Batch([*removal, *listing], NAMES_MAX_BYTES)
+                removal: list[WriteCommand] = []
+                if fields and self._may_write:
+                    removal.append(("HDEL", self._key, *fields))
+                sample = "HRANDFIELD", self._key, str(SAMPLE_FIELDS)
+                replies = yield Batch([*removal, ("HLEN", self._key), sample], NAMES_MAX_BYTES)
                 if replies is not None and isinstance(replies[-1], Refusal):
                     self.is_refused = is_denied(replies[-1])
                     yield from self._search_values()

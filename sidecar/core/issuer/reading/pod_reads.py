@@ -22,14 +22,8 @@ from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.instant import BootNs, Now
 from sidecar.core.issuer.fleet import Fleet, Offer, is_newer
-from sidecar.core.issuer.reading.batches import (
-    VALUE_MAX_BYTES,
-    Batch,
-    Steps,
-    in_turn,
-    is_denied,
-    values_in,
-)
+from sidecar.core.issuer.instances.turns import in_turn
+from sidecar.core.issuer.reading.batches import VALUE_MAX_BYTES, Batch, Steps, is_denied, values_in
 from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.fleet_leaves import NonceEntry
 from sidecar.core.objects.report import Report

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from sidecar.core.issuer.events import PeerAnswered
 from sidecar.core.issuer.fleet import Fleet
-from sidecar.core.issuer.reading.batches import in_turn
+from sidecar.core.issuer.instances.turns import in_turn
 from sidecar.core.issuer.reading.fleet_reader import BATCHES_MAX, FleetReader
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.pod_keys import PodKeys
