@@ -2,6 +2,8 @@
 
 import re
 
+from sidecar import signer
+from sidecar.processes.parts.audit_log import INSTANCE_KEY
 from tests import mounted
 from tests.drills.harness.members import until
 from tests.drills.harness.scripts import drill
@@ -26,14 +28,18 @@ def one_disk_is_full_and_no_divergence_is_permitted(fleet):
     fleet.prepare(services=("chat", "embed"))
     fleet.sidecar.configure({"audit": {"dir": "audit-disk/log"}})
     disk = fleet.small_disk(fleet.folder / "audit-disk", "4m")
-    fleet.start(epoch=("--max-diverged", "0"))
+    fleet.start()
+    keys = [signer.load(one.state / INSTANCE_KEY).key_id for one in fleet.sidecars]
+    listed = [word for key_id in keys for word in ("--instance", key_id)]
+    fleet.command("epoch", "issue", "--keep", "--yes", "--max-diverged", "0", *listed)
+    fleet.command("wait", "--epoch", "2")
     ballast = mounted.fill(disk)
     while not fleet.request(fleet.sidecar).denial:  # the log uses up the space it has reserved
         pass
     fleet.expect_closed(fleet.sidecar, reason="EG702")
-    expect_waiting_fails(fleet, r"1 of 2 .* behind: chat-\w+ \(contained, epoch 1 EG702: disk\)")
+    expect_waiting_fails(fleet, r"1 of 2 .* behind: chat-\w+ \(contained, epoch 2 EG702: disk\)")
     fleet.expect_finding("sidecars", "contained EG702")
-    output = fleet.follow_runbook(ballast.unlink, CODE="EG702", EPOCH=1)
+    output = fleet.follow_runbook(ballast.unlink, CODE="EG702", EPOCH=2)
     assert re.search(r"chat-\w+ denies requests with EG702 .* at fault: disk", output), output
 
 
