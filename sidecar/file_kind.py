@@ -13,7 +13,7 @@ from typing import Any
 
 from sidecar import bounded_read, saved_text
 
-_START_BYTES = 128 * 1024  # of a file that is larger than any manifest, such as a segment of a log
+_START_BYTES = 128 * 1024  # enough to recognize a large file, such as a segment of a log
 
 
 class FileKind(Enum):
@@ -90,7 +90,7 @@ BY_NAME = {
     "application/vnd.in-toto+json": FileKind.EPOCH,
 }
 YAML_KINDS = frozenset({*BY_NAME.values(), FileKind.KUBERNETES, FileKind.COMPOSE})  # JSON is YAML
-_KIND_LINE = r"""^kind:[ \t]*["']?([^\s"',]+)"""
+_KIND_LINE = r"""\nkind:[ \t]*["']?([^\s"',]+)"""
 _BY_PATTERN = {
     r"\A\Z": FileKind.EMPTY,
     r"\Ac2sp\.org/tlog-proof": FileKind.TLOG_PROOF,
@@ -134,9 +134,10 @@ def recognize(path: Path) -> FileKind | None:
         return None
     if text.startswith(("```", "//")) and "\n" in text:
         return FileKind.MARKDOWN if text.startswith("`") else FileKind.COMMENTED
-    named = re.search(_KIND_LINE, text, re.MULTILINE)
+    named = re.search(_KIND_LINE, f"\n{text}")
     found = BY_NAME.get(named[1]) if named else _of_json(text)
-    matching = (kind for form, kind in _BY_PATTERN.items() if re.search(form, text, re.MULTILINE))
+    start = text[:_START_BYTES]
+    matching = (kind for form, kind in _BY_PATTERN.items() if re.search(form, start, re.MULTILINE))
     return found or next(matching, None)
 
 

@@ -10,6 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, NoReturn
 
+import msgspec
 import yaml
 
 from sidecar import saved_text
@@ -17,12 +18,11 @@ from sidecar.config.as_written import white_space, yaml_limits
 from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
-VALUES_MAX = 300_000  # keys count, too; no policy that fits into a signed file has as many
+VALUES_MAX = 250_000  # keys count, too; no policy that fits into a signed file has as many
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 
 
-@dataclass(frozen=True, slots=True)
-class Scalar:
+class Scalar(msgspec.Struct, frozen=True, gc=False):  # four times as fast to create as a dataclass
     """A single value as written; None if it is empty."""
 
     text: str | None

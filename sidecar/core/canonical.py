@@ -118,16 +118,16 @@ def _check(value: Json, depth: int) -> None:
         raise ProtocolError(Reason.NONCANONICAL, f"nested deeper than {DEPTH_MAX}")
     if value is None or isinstance(value, (bool, str)):
         return
-    if isinstance(value, int):
+    if isinstance(value, (list, tuple)):  # before Mapping, which is slow to test for
+        _check_all(value, depth - 1)
+    elif isinstance(value, int):
         if abs(value) >= INTEGER_LIMIT:
             raise ProtocolError(Reason.NONCANONICAL, "integer out of range")
-    elif isinstance(value, Mapping):
+    elif isinstance(value, (dict, Mapping)):
         for key in value:
             if not key.isascii():
                 raise ProtocolError(Reason.NONCANONICAL, "key is not ASCII text")
         _check_all(value.values(), depth - 1)
-    elif isinstance(value, (list, tuple)):
-        _check_all(value, depth - 1)
     else:
         raise ProtocolError(Reason.NONCANONICAL, f"{type(value).__name__} has no canonical form")
 

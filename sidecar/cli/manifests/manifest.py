@@ -10,7 +10,9 @@ Rules:
 
 import difflib
 from collections.abc import Iterable, Sequence
+from functools import cache
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -127,7 +129,7 @@ class ManifestReader:
         if node is None or value is None:
             return ""
         try:
-            msgspec.convert(value, type=kind)
+            msgspec.convert((value,), type=_struct_of(kind))
         except msgspec.ValidationError:
             short = value if len(value) <= _SHOWN_MAX else value[:_SHOWN_MAX] + "..."
             self.add_problem(node.origin, path, f"{short!r} must be {rule}")
@@ -289,6 +291,12 @@ def closest_word(word: str, known: Iterable[str]) -> str | None:
 def join_path(path: str, key: str) -> str:
     """Return the path of a key below another path."""
     return f"{path}.{key}" if path else key
+
+
+@cache
+def _struct_of(kind: Any) -> type[msgspec.Struct]:  # noqa: ANN401, a type with constraints
+    # msgspec analyses a struct only once, but any other type for each value.
+    return msgspec.defstruct("Value", [("value", kind)], array_like=True)
 
 
 def _in_file_order(problem: Problem) -> tuple[int, ...]:

@@ -4,10 +4,12 @@ These commands use no signing key, and only `publish` writes to peers. `epoch is
 digest of the bytes that `build` writes.
 """
 
+import gc
 import importlib
 import os
 import shlex
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import click
@@ -38,6 +40,7 @@ Examples:
 
 # Command -> its module. These modules are imported only when their command runs, because clients of
 # peers and readers of logs take longer to import than everything else.
+_OBJECTS_PER_COLLECTION = 500_000
 _LAZY_COMMANDS = {
     "bench": "sidecar.cli.policy.bench",
     "diff": "sidecar.cli.policy.diff.commands",
@@ -65,8 +68,14 @@ class _LazyGroup(click.Group):
 
 
 @click.group(cls=_LazyGroup)
-def policy() -> None:
+@click.pass_context
+def policy(context: click.Context, /) -> None:
     """Check, test, compare and publish policies and route tables."""
+    if context.invoked_subcommand != "bench":
+        # A large file becomes a million objects, and searching them for garbage again and again
+        # would take half of the time.
+        context.call_on_close(partial(gc.set_threshold, *gc.get_threshold()))
+        gc.set_threshold(_OBJECTS_PER_COLLECTION)
 
 
 @policy.command(epilog="\b\nExample:\n  epochgate policy check policy.yaml routes.yaml")

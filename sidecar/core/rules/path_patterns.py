@@ -44,14 +44,14 @@ def problem(pattern: str) -> str | None:
     """Return what is wrong with a pattern, for its author, or None if it is valid."""
     if not pattern.startswith("/"):
         return "must start with /"
-    if not pattern.isascii() or any(ord(letter) <= 0x20 for letter in pattern):  # noqa: PLR2004
+    if not pattern.isascii() or min(pattern) <= " ":
         return "must be printable ASCII without spaces; percent-encode the rest"
     if "?" in pattern or "#" in pattern:
         return "must not contain ? or #: patterns match the path, not the query"
     segments = pattern.encode().split(b"/")[1:]
     if REST in segments[:-1]:
         return "** may only be the last segment"
-    if any(ONE in segment and segment not in (ONE, REST) for segment in segments):
+    if pattern.count("*") != segments.count(ONE) + len(REST) * segments.count(REST):
         return "* stands for a whole segment; part of a segment cannot be matched"
     if (ONE in segments or REST in segments) and not is_plain(pattern.encode()):
         return "a pattern with wildcards must otherwise be plain: no %, ;, //, . or .. segments"

@@ -52,12 +52,12 @@ def _read(text: str) -> yaml_tree.File:
 
 def _values(node: Node | None) -> object:
     """Return the values of a node in a form that ignores places, styles and the order of keys."""
+    if isinstance(node, ScalarNode):
+        return (node.tag, node.value)
     match node:
         case MappingNode(value=pairs):
             return {key.value: _values(value) for key, value in pairs}
         case SequenceNode(value=items):
             return [_values(item) for item in items]
-        case ScalarNode(tag=tag, value=value):
-            return (tag, value)
         case _:
             return None

@@ -37,6 +37,9 @@ def _entries(entries: list[Entry], schema: Schema, indent: int) -> list[str]:
 
 def _entry(entry: Entry, schema: Schema, indent: int) -> list[str]:
     pad = " " * indent
+    is_bare = not (entry.before or entry.after or entry.beside or entry.literal)
+    if is_bare and entry.key is not None and isinstance(entry.value, ScalarNode):  # most entries
+        return [f"{pad}{_scalar(entry.key)}: {_scalar(entry.value)}".rstrip()]
     before = [pad + line if line else "" for line in entry.before]
     after = [pad + line if line else "" for line in entry.after]
     beside = f"  {entry.beside}" if entry.beside else ""
@@ -119,9 +122,7 @@ def _ordered(entries: list[Entry], schema: Schema) -> Iterable[Entry]:
     if not entries or entries[0].key is None:
         return entries
     rank = _rank(schema)
-    keys = [entry.key.value if entry.key is not None else "" for entry in entries]
-    order = sorted(range(len(entries)), key=lambda n: (rank.get(keys[n], len(rank)), n))
-    return [entries[n] for n in order]
+    return sorted(entries, key=lambda one: rank.get(one.key.value if one.key else "", len(rank)))
 
 
 def _rank(schema: Schema) -> dict[str, int]:
@@ -130,6 +131,8 @@ def _rank(schema: Schema) -> dict[str, int]:
 
 def _below(schema: Schema, key: str | None, value: Node) -> Schema:
     """Return the schema of a value, and of several branches the one for its type."""
+    if isinstance(value, ScalarNode):
+        return _NOTHING
     if key is None:
         inner = schema.get("items", _NOTHING)
     else:
