@@ -19,7 +19,7 @@ import time
 from pathlib import Path
 
 from tests import long_run
-from tests.fuzz import corpus
+from tests.fuzz import budgets, corpus
 from tests.fuzz.targets import TARGETS
 from tests.long_run import progress, say, table
 from tests.paths import ROOT
@@ -27,7 +27,7 @@ from tests.paths import ROOT
 FOLDER = ROOT / ".fuzz"
 KEPT_MAX_BYTES = 20 * 1024  # for one decoder, as text
 MEMORY = "/dev/shm" if Path("/dev/shm").is_dir() else None  # for small files that are written often
-SLOW_S = 20  # an input that takes longer is a finding
+HUNG_S = 20  # ends a check that does not return; `budgets.py` has the limit for all others
 EXECUTED = re.compile(r"stat::number_of_executed_units:\s+(\d+)")
 ARTIFACT = re.compile(r"Test unit written to (\S+)")
 
@@ -38,7 +38,8 @@ def main(words):
         data = Path(words[2]).read_bytes()
         if words[0] == "add":
             corpus.store(words[1], [*corpus.load(words[1]), data])
-        TARGETS[words[1]].check(data)
+        budgets.limit_memory()
+        budgets.check(TARGETS[words[1]].check, data)
         say("holds")
         return 0
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz")
@@ -94,7 +95,7 @@ def _options(name: str, seconds: int) -> list[str]:
     words.write_text("".join(f'"{line}"\n' for line in lines), "ascii")
     return [
         f"-max_total_time={seconds}", f"-max_len={TARGETS[name].max_bytes}", f"-dict={words}",
-        f"-timeout={SLOW_S}", "-rss_limit_mb=2048", "-print_final_stats=1",
+        f"-timeout={HUNG_S}", "-rss_limit_mb=2048", "-print_final_stats=1",
         f"-artifact_prefix={FOLDER}/{name}-",
     ]  # fmt: skip
 

@@ -9,6 +9,9 @@ be imported through the hook that measures the coverage.
 import importlib
 import shlex
 import sys
+from functools import partial
+
+from tests.fuzz import budgets
 
 MEASURED = ["sidecar", "yaml"]
 
@@ -24,7 +27,8 @@ def main(words: list[str]) -> None:
         target.check(data)
     # To merge, libFuzzer starts itself again through a shell, with this command.
     again = shlex.join([sys.executable, "-m", "tests.fuzz.engine", words[0]])
-    atheris.Setup([again, *words[1:]], target.check)
+    budgets.limit_memory()
+    atheris.Setup([again, *words[1:]], partial(budgets.check, target.check))
     atheris.Fuzz()
 
 

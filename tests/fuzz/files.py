@@ -28,7 +28,7 @@ REPLY_MAX_BYTES = 512
 LINE_MAX_BYTES = 256
 
 
-def _folder() -> Path:
+def temporary_folder() -> Path:
     """Return a folder that is removed when the process ends."""
     folder = Path(tempfile.mkdtemp(prefix="fuzz-"))
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
@@ -40,7 +40,7 @@ def _folder() -> Path:
 
 @cache
 def _config() -> Path:
-    return _folder() / "config.yaml"
+    return temporary_folder() / "config.yaml"
 
 
 def check_config(data: bytes) -> None:
@@ -91,7 +91,7 @@ def _place(spec: dict[str, Any], path: str, said: object) -> None:
 @cache
 def journal() -> tuple[Path, tuple[bytes, ...]]:
     """Return a folder with a signed journal, and its lines. Tests overwrite the segment."""
-    folder = _folder()
+    folder = temporary_folder()
     return folder, tuple(make_journal(folder, RECORDS, SIGNED))
 
 

@@ -17,8 +17,9 @@ from sidecar.core.objects import epoch, trust
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
 from tests import builders, covering
+from tests.cli.written import POLICY, ROUTES
 from tests.config.builders import AUTHORITY, SIDECAR
-from tests.fuzz import exchanges, files, objects
+from tests.fuzz import evidence, exchanges, files, manifests, objects, pods
 from tests.fuzz.objects import EPOCH, TRUST
 
 Words = tuple[bytes, ...]
@@ -175,6 +176,12 @@ def _configs() -> list[bytes]:
     return [SIDECAR.encode(), AUTHORITY.encode(), more.encode()]
 
 
+def _manifests() -> list[bytes]:
+    commented = f"# head\n{POLICY}".replace("cut\n", "cut  # beside\n\n    # above - it\n")
+    return [POLICY.encode(), ROUTES.encode(), commented.encode()]
+
+
+POD_KEYS = (pods.ENTRY, b"17", pods.POD.report.encode(), pods.POD.log(1).encode())
 RESP_SEEDS = (
     b"+OK\r\n$3\r\nabc\r\n",
     b"*3\r\n$1\r\na\r\n:-5\r\n$-1\r\n",
@@ -205,6 +212,21 @@ TARGETS: dict[str, Target] = {
     "config": Target(files.check_config, _configs, YAML, 2048, 300),
     "journal": Target(
         files.check_journal, lambda: [files.journal_seed()], (*JSON, b"\n"), 8192, 600
+    ),
+    "manifest": Target(manifests.check_manifest, _manifests, YAML, 2048, 60),
+    "format": Target(manifests.check_format, _manifests, YAML, 2048, 40),
+    "kubernetes": Target(manifests.check_kubernetes, lambda: [manifests.POD], YAML, 2048, 40),
+    "access-log": Target(manifests.check_access_log, lambda: list(manifests.LINES), JSON, 512, 300),
+    "instances": Target(evidence.check_list, lambda: [evidence.list_seed()], JSON, 2048, 100),
+    "export": Target(evidence.check_export, lambda: [evidence.export_seed()], JSON, 8192, 60),
+    "pod-key": Target(pods.check_pod_key, lambda: list(POD_KEYS), (b":", b"log", b"0"), 256, 300),
+    "leaves": Target(pods.check_leaves, lambda: list(pods.BLOCKS), (bytes(32),), 1024, 200),
+    "pod-reader": Target(
+        pods.check_reader,
+        lambda: list(pods.REPLIES),
+        (*pods.WORDS, b"FAIL", b"0", b",", b";", b"\n", b"\n\n", *POD_KEYS),
+        512,
+        100,
     ),
     "resp": Target(files.check_resp, lambda: list(RESP_SEEDS), RESP, 512, 600),
 }

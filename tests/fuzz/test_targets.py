@@ -5,6 +5,8 @@
 
 import json
 import random
+import subprocess
+import sys
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
@@ -18,10 +20,11 @@ from sidecar.core import canonical, envelope
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.proxy.http1 import header_names, serializer
 from sidecar.proxy.http1.request_parser import RequestParser
-from tests.fuzz import corpus, exchanges, files, objects
+from tests.fuzz import budgets, corpus, exchanges, files, objects, pods
 from tests.fuzz.exchanges import read_requests
 from tests.fuzz.mutate import blindly
 from tests.fuzz.targets import TARGETS
+from tests.paths import ROOT
 
 CORPUS_MAX_BYTES = 400 * 1024
 
@@ -29,7 +32,7 @@ CORPUS_MAX_BYTES = 400 * 1024
 @pytest.mark.parametrize("name", TARGETS)
 def test_stored_inputs_pass(name: str) -> None:
     for data in corpus.load(name):
-        TARGETS[name].check(data)
+        budgets.check(TARGETS[name].check, data)
 
 
 @pytest.mark.parametrize("name", TARGETS)
@@ -42,7 +45,7 @@ def test_seeds_and_their_mutations_pass(name: str) -> None:
     for _ in range(target.tries):
         data = blindly(rng, rng.choice(inputs), target.words)
         try:
-            target.check(data)
+            budgets.check(target.check, data)
         except Exception as error:
             error.add_note(f"input: {data!r}")
             raise
@@ -100,6 +103,10 @@ def test_a_seed_of_a_response_is_relayed_to_its_end(data: bytes) -> None:
     assert exchanges.relay([data[1:]], data[0]).ended == "complete"
 
 
+def test_a_seed_of_replies_adds_its_pod_to_the_fleet() -> None:
+    assert pods.read_fleet(pods.REPLIES[0]).members
+
+
 def test_a_seed_of_a_file_is_read(tmp_path: Path) -> None:
     for data in TARGETS["config"].seeds():
         (tmp_path / "config.yaml").write_bytes(data)
@@ -111,6 +118,18 @@ def test_a_seed_of_a_file_is_read(tmp_path: Path) -> None:
 
 
 # The checks must detect planted faults.
+
+
+def test_an_input_that_takes_too_long_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(budgets, "CPU_MAX_S", 0.0001)
+    with pytest.raises(AssertionError, match="of CPU time"):
+        budgets.check(lambda _: sum(range(100_000)), b"")
+
+
+def test_an_input_that_takes_too_much_memory_is_detected() -> None:
+    code = "from tests.fuzz import budgets as b; b.limit_memory(); bytes(2 * b.MEMORY_MAX_BYTES)"
+    done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False)
+    assert b"MemoryError" in done.stderr
 
 
 def test_a_reserved_header_that_is_forwarded_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
