@@ -160,6 +160,20 @@ def audit_report(count: int, records: int, out: Path, form: str) -> None:
     _show(bench.run(count, records, out), form)
 
 
+@main.command(epilog="\b\nExample:\n  python -m benchmarks limits --rounds 1 --records 1000")
+@click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
+@click.option("--rules", type=click.IntRange(2, 390), default=390, show_default=True,
+              help="Rules of the usual policy; the large one has ten times as many.")  # fmt: skip
+@click.option("--records", type=click.IntRange(100), default=5000, show_default=True,
+              help="Records of the usual log; the large one has ten times as many.")  # fmt: skip
+@_options
+def limits(count: int, rules: int, records: int, out: Path, form: str) -> None:
+    """Measure how fast excessive input is refused, and how commands grow with their input."""
+    from benchmarks import limits as bench  # noqa: PLC0415 (imported when used)
+
+    _show(bench.run(count, rules, records, out), form)
+
+
 @main.command(epilog="\b\nExample:\n  python -m benchmarks simulate --rounds 5 -o json")
 @click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
 @click.option("--scenarios", type=click.IntRange(1), default=SCENARIOS, show_default=True)

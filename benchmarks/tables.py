@@ -142,6 +142,12 @@ def audit(document: Document) -> str:
     return _plain(f"{document['options']['records']:,} records", document)
 
 
+def limits(document: Document) -> str:
+    """Return what refusals cost, and how commands grow with their input."""
+    options = document["options"]
+    return _plain(f"usual: {options['rules']:,} rules, {options['records']:,} records", document)
+
+
 def halts(document: Document) -> str:
     """Return how fast a fleet halts."""
     return _plain(f"{document['options']['followers']} sidecars", document)
@@ -277,6 +283,7 @@ SECTIONS: dict[str, Callable[[Document], str]] = {
     "fleetbeat": fleetbeat,
     "audit": audit,
     "audit-report": audit,
+    "limits": limits,
     "halts": halts,
     "console": console,
     **dict.fromkeys(COLUMNS, workload),

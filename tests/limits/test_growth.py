@@ -1,0 +1,93 @@
+"""Commands over policies do about ten times the work for ten times the rules.
+
+The tests count calls of functions, which do not depend on the load of the machine.
+"""
+
+import cProfile
+import pstats
+
+import pytest
+from msgspec.structs import replace
+
+from sidecar.cli.main import main
+from sidecar.cli.manifests.schema import schema
+from sidecar.cli.output import console
+from sidecar.cli.policy.formatter.formatter import format_manifest
+from sidecar.config.as_written import yaml_limits
+from sidecar.core.rules.policy_body import TYPE, PolicyBody, RuleBody
+from sidecar.explain.policy import differences
+from sidecar.explain.policy.effect import Effect
+from tests.cli.written import ROUTES
+from tests.limits import policies
+from tests.paths import ROOT
+
+RULES, GROWTH_MAX = 20, 12
+
+
+def calls(work, *arguments):
+    profile = cProfile.Profile()
+    profile.runcall(work, *arguments)
+    return pstats.Stats(profile).total_calls
+
+
+def body(rules):
+    return PolicyBody(type=TYPE, name="p", rules=tuple(rules))
+
+
+def numbered(count):
+    return [RuleBody(f"r{n}", "permit", (), (f"/{n}/**",), (), "cut") for n in range(count)]
+
+
+def as_one(rules):
+    return [replace(rules[0], paths=tuple(rule.paths[0] for rule in rules))]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        lambda old: (old, [replace(old[0], methods=("GET",)), *old[1:]]),
+        lambda old: (old, [replace(rule, methods=("GET",)) for rule in old]),
+        lambda old: (old, [replace(rule, name=f"{rule.name}x") for rule in old]),
+        lambda old: (old, [*old[1:], old[0]]),
+        lambda old: (as_one(old), as_one(old[1:])),
+    ],
+    ids=["one changed", "all changed", "all renamed", "one moved", "one of many paths removed"],
+)
+def test_comparing_policies_grows_like_their_rules(change):
+    small, large = (
+        calls(differences.compare, *map(body, change(numbered(count))))
+        for count in (RULES, 10 * RULES)
+    )
+    assert large < GROWTH_MAX * small
+
+
+def test_too_many_swapped_rules_are_one_change_with_either_effect(monkeypatch):
+    old, new = body(numbered(5)), body(reversed(numbered(5)))
+    monkeypatch.setattr(differences, "SWAPPED_PAIRS_MAX", 10)
+    assert [change.effect for change in differences.compare(old, new)] == [Effect.NONE]
+    monkeypatch.setattr(differences, "SWAPPED_PAIRS_MAX", 9)
+    assert [change.effect for change in differences.compare(old, new)] == [Effect.EITHER]
+
+
+def test_measuring_coverage_grows_like_the_rules_and_their_cases(tmp_path):
+    def measure():
+        with pytest.raises(SystemExit) as ended:
+            main(["policy", "test", str(tmp_path / "cases.yaml"), "--coverage", "-o", "json"])
+        assert ended.value.code == console.OK
+
+    counted = []
+    for rules in (6, 6, 60):  # the first run imports modules
+        (tmp_path / "policy.yaml").write_text(policies.policy(rules))
+        (tmp_path / "cases.yaml").write_text(policies.cases(rules))
+        (tmp_path / "routes.yaml").write_text(ROUTES)
+        counted.append(calls(measure))
+    assert counted[2] < 10 * counted[1]
+
+
+def test_both_parsers_lead_to_the_same_formatted_text(monkeypatch):
+    """Large files are read by the parser in C."""
+    text = (ROOT / "policies" / "openai.yaml").read_text()
+    text = text.replace("\n    - ", "\n    - # ä - €\n      ")
+    in_python = format_manifest(text, schema("GatePolicy"))
+    monkeypatch.setattr(yaml_limits, "loaders", lambda _: (yaml_limits.FAST_LOADER,))
+    assert format_manifest(text, schema("GatePolicy")) == in_python

@@ -1,0 +1,61 @@
+"""docs/limits.md states the limits that the code has."""
+
+import re
+
+from sidecar import bounded_read
+from sidecar.audit_report.filing import stored
+from sidecar.audit_report.logs import remembered
+from sidecar.authority.instances import day_list
+from sidecar.bounded_read import Limit, show_size
+from sidecar.cli import proof
+from sidecar.cli.options import log_files
+from sidecar.cli.policy.replay.access_log import source
+from sidecar.config import problem, yaml_document
+from sidecar.config.as_written import yaml_limits
+from sidecar.core import canonical
+from sidecar.core.log import note, record
+from sidecar.core.objects import beat, epoch, halt, report, trust
+from sidecar.core.rules import clause_check, policy, profile, routes
+from sidecar.explain.policy import differences
+from tests.paths import ROOT
+
+SIZES = {
+    **{one.what: one.max_bytes for one in vars(bounded_read).values() if isinstance(one, Limit)},
+    "a proof": proof.SAVED_MAX_BYTES,
+    "a file of receipts or remembered checkpoints": remembered.FILE_MAX_BYTES,
+    "the list of the instances of one day": day_list.FILE_MAX_BYTES,
+    "a JSON file of a report for auditors": stored.JSON_MAX_BYTES,
+    "a built policy": policy.MAX_BYTES,
+    "a built route table": routes.MAX_BYTES,
+    "a built profile": profile.MAX_BYTES,
+    "a trust document": trust.MAX_BYTES,
+    "an epoch": epoch.MAX_BYTES,
+    "a beat": beat.MAX_BYTES,
+    "a halt or a clear": halt.MAX_BYTES,
+    "the report of a sidecar": report.MAX_BYTES,
+    "a checkpoint": note.MAX_BYTES,
+    "an audit record": record.MAX_BYTES,
+    "a line in a pipe, a device or a compressed file": log_files.LINE_MAX_BYTES,
+}
+COUNTS = {
+    "levels of YAML": yaml_limits.DEPTH_MAX,
+    "levels of a signed object": canonical.DEPTH_MAX,
+    "characters of a configuration": yaml_document.MAX_BYTES,
+    "keys and values in a YAML file of Epochgate": yaml_document.VALUES_MAX,
+    "keys and values in a document of another program": yaml_limits.VALUES_MAX,
+    "factor by which aliases lengthen a text": yaml_limits.ALIAS_FACTOR_MAX,
+    "characters of a text with its aliases expanded": yaml_limits.EXPANDED_MAX_CHARACTERS,
+    "errors that are reported for one file": problem.PROBLEMS_MAX,
+    "factor by which a compressed log expands": log_files.EXPANSION_MAX,
+    "lines of an access log before its first request": source.LINES_BEFORE_REQUEST_MAX,
+    "steps of all expressions for one request": clause_check.STEPS_MAX,
+    "pairs of rules that have changed their order": differences.SWAPPED_PAIRS_MAX,
+}
+
+
+def test_the_tables_have_exactly_the_limits_of_the_code():
+    page = (ROOT / "docs" / "limits.md").read_text()
+    assert dict(re.findall(r"^\| ([^|]+) \| ([0-9][^|]*) \|", page, re.MULTILINE)) == {
+        **{what: show_size(size) for what, size in SIZES.items()},
+        **{what: f"{count:,}" for what, count in COUNTS.items()},
+    }
