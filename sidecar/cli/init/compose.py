@@ -27,7 +27,8 @@ def platform(plan: Plan) -> Platform:
         name = f"peer-{number}"
         options = ["--bind", HOST, "--port", str(port), "--dir", f"{_ROOT}/state/{name}"]
         command = ["valkey-server", f"{_ROOT}/peers/redis.conf", *options]
-        services[name] = _container(name, PEER_IMAGE, [], "peers/redis.conf")
+        # With a mount of the folder, the server sees a file of accounts that was replaced.
+        services[name] = _container(name, PEER_IMAGE, [], "peers")
         services[name]["entrypoint"] = command  # the image's own would change to another user
     for role in plan.first_machine:
         services[role.name] = _role(plan, role)

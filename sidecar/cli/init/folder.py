@@ -11,7 +11,6 @@ from sidecar.cli.scaffold import accounts, keys, policies
 from sidecar.cli.scaffold.policies import CASES_FILE, POLICY_FILE, READY_MADE, ROUTES_FILE
 from sidecar.config import units
 
-ACCOUNTS_FILE = "peers/accounts.txt"
 _IGNORED = (keys.FOLDER, accounts.FOLDER, "state", "logs")
 
 
@@ -21,16 +20,19 @@ def write(plan: Plan, platform: Platform) -> None:
     (root / ".gitignore").write_text("".join(f"/{name}/\n" for name in _IGNORED))
     keys.create(root, plan.domain, len(plan.peer_urls))
     accounts.create_passwords(root)
+    accounts.create_service_passwords(root, plan.domain, plan.services)
+    if not platform.runs_here:
+        accounts.create_passwords(root, [accounts.READER])
     accounts.create_digest_key(root)
     roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
     if platform.runs_here:
         roles.append(plan.console(has_logs=set(plan.state_folders) <= set(platform.folders)))
-    rules = accounts.acl_rules(root, plan.domain)
     files = {
         **{role.file: role.manifest(plan.domain, role.spec) for role in roles},
         **policies.files(plan.policy, plan.upstream),
-        "peers/redis.conf": accounts.server_configuration(root, plan.domain),
-        ACCOUNTS_FILE: "".join(f"ACL SETUSER {line}\n" for line in rules),
+        "peers/redis.conf": accounts.server_configuration(),
+        accounts.ACL_FILE: accounts.acl_file(accounts.acl_rules(root, plan.domain)),
+        accounts.SCRIPT_FILE: accounts.script(root, plan.domain),
         "README.md": _readme(plan, platform),
         **platform.files,
     }
@@ -84,7 +86,7 @@ def next_commands(plan: Plan, platform: Platform) -> list[str]:
     lines = ["# Create the accounts on your peers."] if plan.peers else []
     for url in map(units.peer_url, plan.peers):
         client = [redis_program("cli"), "-h", url.host, "-p", str(url.port), *["--tls"] * url.tls]
-        lines.append(f"{shlex.join(client)} < {ACCOUNTS_FILE}")
+        lines.append(f"{shlex.join(client)} < {accounts.SCRIPT_FILE}")
     if platform.is_injected:
         return [*lines, *platform.start, "# Check everything.", "epochgate check --wait 2m"]
     return [

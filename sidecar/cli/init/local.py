@@ -4,6 +4,7 @@ import shlex
 
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import redis_program, redis_requirements
+from sidecar.cli.scaffold import accounts
 from sidecar.cli.scaffold.specs import HOST
 
 
@@ -16,7 +17,7 @@ def platform(plan: Plan) -> Platform:
     for number, port in enumerate(plan.new_peer_ports, start=1):
         start.append(
             f"{server} peers/redis.conf --bind {HOST} --port {port} --dir state/peer-{number} "
-            f"> logs/peer-{number}.log 2>&1 &"
+            f'--aclfile "$PWD/{accounts.ACL_FILE}" > logs/peer-{number}.log 2>&1 &'
         )
     start.append("# Start two authorities and the sidecar.")
     start += [

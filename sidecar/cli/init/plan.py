@@ -102,26 +102,26 @@ class Plan:
     @property
     def sidecars(self) -> list[Role]:
         """One sidecar for each service."""
-        peers = specs.peer_entries(self.peer_urls, self.domain, accounts.READER)
         status = self.port(specs.SIDECAR_STATUS)
-        return [
-            Role(
-                "sidecar", f"sidecar-{name}", f"sidecar-{name}.yaml" if index else "sidecar.yaml",
+        roles: list[Role] = []
+        for name in self.services:
+            peers = specs.service_peer_entries(self.peer_urls, self.domain, name)
+            roles.append(Role(
+                "sidecar", f"sidecar-{name}", f"sidecar-{name}.yaml" if roles else "sidecar.yaml",
                 specs.sidecar(name, self.region, peers, self.listen, status),
-                (accounts.password_file(accounts.READER), accounts.DIGEST_KEY_FILE),
-            )
-            for index, name in enumerate(self.services)
-        ]  # fmt: skip
+                (accounts.service_password_file(name), accounts.DIGEST_KEY_FILE),
+            ))  # fmt: skip
+        return roles
 
     def console(self, *, has_logs: bool) -> Role:
         """Return a console; `has_logs` if the first sidecar keeps its state in the folder."""
-        peers = specs.peer_entries(self.peer_urls, self.domain, accounts.READER)
+        peers = specs.peer_entries(self.peer_urls, self.domain, accounts.VIEWER)
         urls = [f"http://{role.spec['listen']['public']}" for role in self.authorities]
         logs = [f"{self.sidecars[0].spec['state']['dir']}/audit"]
         address = Address(HOST, self.port(DEFAULT_ADDRESS.port))
         states = [role.spec["state"]["dir"] for role in self.authorities if has_logs]
         spec = specs.console(peers, urls, logs if has_logs else [], address, states)
-        secrets = (accounts.password_file(accounts.READER),)
+        secrets = (accounts.password_file(accounts.VIEWER),)
         return Role("console", "console", "console.yaml", spec, secrets)
 
     @property

@@ -6,7 +6,7 @@ import sys
 from sidecar.cli.init.plan import Plan, Platform, Role
 from sidecar.cli.init.programs import redis_program, redis_requirements
 from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import keys
+from sidecar.cli.scaffold import accounts, keys
 from sidecar.cli.scaffold.specs import HOST
 
 _UNIT = """\
@@ -77,9 +77,10 @@ def platform(plan: Plan) -> Platform:
     for number, port in enumerate(plan.new_peer_ports, start=1):
         name = f"peer-{number}"
         options = f"--bind {HOST} --port {port} --dir {_folder('/var/lib', plan, name)}"
-        arguments = f"{_folder('/etc', plan, name)}/peers/redis.conf {options}"
+        etc = _folder("/etc", plan, name)
+        arguments = f"{etc}/peers/redis.conf {options} --aclfile {etc}/{accounts.ACL_FILE}"
         files |= _unit(plan, name, server, arguments)
-        needs[name] = ("peers/redis.conf",)
+        needs[name] = ("peers/redis.conf", accounts.ACL_FILE)
     here = [*needs, *(role.name for role in plan.first_machine)]
     for role in (*plan.authorities, *plan.sidecars):
         config = f"{_folder('/etc', plan, role.name)}/{role.file}"

@@ -46,6 +46,8 @@ def _for_own_servers(folder: AccountFolder, names: str) -> list[str]:
     lines = []
     if (folder.folder / "systemd/install.sh").exists():
         lines.append("Copy the new files to each peer with `sudo sh systemd/install.sh peer-N`.")
+        if folder.server_file is not None and not folder.server_file.is_configuration:
+            return lines  # the command can make the servers load the copies
     return [
         *lines,
         f"Restart these peers one at a time: {names}. Before each restart, wait until "

@@ -82,7 +82,7 @@ def read_password(file: Path) -> str:
     return password
 
 
-def create_passwords(folder: Path, accounts: Iterable[str] = (READER, WRITER)) -> None:
+def create_passwords(folder: Path, accounts: Iterable[str] = (WRITER, VIEWER, OPERATOR)) -> None:
     """Write a random password for each of these accounts that has none."""
     for account in accounts:
         _create_secret(folder / password_file(account))
@@ -163,11 +163,23 @@ def acl_file(rules: Iterable[str]) -> str:
     return "".join(f"user {line}\n" for line in ("default reset", *rules))
 
 
-def server_configuration(folder: Path, domain: str) -> str:
-    """Return the configuration of a server that has only the accounts of this domain."""
-    users = acl_file(acl_rules(folder, domain))
+def script(folder: Path, domain: str) -> str:
+    """Return input for `redis-cli` that adds the accounts to a server with other accounts.
+
+    It has no operator, because ACL LOAD could discard accounts that others have added.
+    """
+    rules = acl_rules(folder, domain, (READER, WRITER, VIEWER))
+    return "".join(f"ACL SETUSER {line}\n" for line in rules)
+
+
+def server_configuration() -> str:
+    """Return the configuration of a server that reads `ACL_FILE`."""
     shipped = bundled_files.path("deploy/redis/redis.conf").read_text()
-    text, count = re.subn(r"^(#.*\n)*aclfile .*\n", users, shipped, flags=re.MULTILINE)
+    lines = (
+        f"# The file {ACL_FILE}. If it is elsewhere, start the server with --aclfile FILE.\n"
+        f"aclfile /etc/epochgate/{ACL_FILE}\n"
+    )
+    text, count = re.subn(r"^(#.*\n)*aclfile .*\n", lines, shipped, flags=re.MULTILINE)
     assert count == 1, "without accounts, everybody could write to the server"
     return text
 

@@ -16,6 +16,7 @@ from sidecar.cli.local_fleet import processes
 from sidecar.cli.options.peer_options import PeerOptions, load_keys
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import accounts
 from sidecar.cli.status import fetch_state
 from sidecar.cli.up import gate_epoch, report
 from sidecar.cli.up.children import Children
@@ -55,6 +56,7 @@ class Gate:
             child = self._children.start(
                 f"peer-{address.id}", server, self._folder.absolute() / PEER_FILE,
                 "--bind", processes.HOST, "--port", str(address.port), "--dir", data,
+                "--aclfile", self._folder.absolute() / accounts.ACL_FILE,
                 # A short file is loaded quickly at the next start.
                 "--auto-aof-rewrite-min-size", "4mb",
             )  # fmt: skip

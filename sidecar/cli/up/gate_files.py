@@ -14,7 +14,7 @@ from typing import Any
 
 import yaml
 
-from sidecar import bounded_read, saved_text
+from sidecar import atomic_file, bounded_read, saved_text
 from sidecar.cli.local_fleet import configuration, processes
 from sidecar.cli.output.console import CONFIGURATION, UNAVAILABLE, USAGE, CliError
 from sidecar.cli.scaffold import accounts, keys, specs
@@ -29,6 +29,7 @@ from sidecar.randomness import fresh_bytes
 
 AUTHORITY_FILE, SIDECAR_FILE, PEER_FILE = "authority.yaml", "sidecar.yaml", "peer.conf"
 EMBEDDED_PEERS = 3
+_SERVICE = "model"
 _USUAL_PORTS = (specs.SIDECAR_STATUS, specs.AUTHORITY_STATUS, specs.AUTHORITY_PUBLIC)
 
 
@@ -100,22 +101,33 @@ def configure(folder: Path, trust: Trust, peers: Sequence[str], listen: Address 
             ports[index] = port
     sidecar_status, authority_status, public, *peer_ports = ports
     urls = peers or [f"redis://{HOST}:{port}" for port in peer_ports]
-    readers, writers = (
-        specs.peer_entries(urls, domain, None if peers else account)
-        for account in (accounts.READER, accounts.WRITER)
-    )
+    readers = writers = specs.peer_entries(urls, domain, None)
     if not peers:
-        accounts.create_passwords(folder)
-        (folder / PEER_FILE).write_text(accounts.server_configuration(folder, domain))
+        readers = specs.service_peer_entries(urls, domain, _write_accounts(folder, domain))
+        writers = specs.peer_entries(urls, domain, accounts.WRITER)
     if not (folder / SIDECAR_FILE).exists():  # an existing gate keeps the key of its records
         accounts.create_digest_key(folder)
-    sidecar = specs.sidecar("model", "local", readers, inbound, sidecar_status)
+    sidecar = specs.sidecar(_SERVICE, "local", readers, inbound, sidecar_status)
     # No load balancer has to notice the end, and Ctrl-C must not wait for streams.
     sidecar["drain"] = {"delay": "0ms", "timeout": "0ms"}
     _update(folder / SIDECAR_FILE, SIDECAR, sidecar)
     _update(
         folder / AUTHORITY_FILE, AUTHORITY, specs.authority(1, writers, authority_status, public)
     )
+
+
+def _write_accounts(folder: Path, domain: str) -> str:
+    """Write the files of the embedded peers, and return the service of the sidecar."""
+    file, service = folder / SIDECAR_FILE, _SERVICE
+    if file.exists():
+        service = read.read_sidecar(file, os.environ, files=False).config.service
+    accounts.create_passwords(folder)
+    accounts.create_service_passwords(folder, domain, [service])
+    (folder / accounts.ACL_FILE).parent.mkdir(mode=0o700, exist_ok=True)
+    users = accounts.acl_file(accounts.acl_rules(folder, domain))
+    atomic_file.replace(folder / accounts.ACL_FILE, users.encode())
+    atomic_file.replace(folder / PEER_FILE, accounts.server_configuration().encode())
+    return service
 
 
 def _earlier_addresses(folder: Path) -> tuple[Address | None, tuple[int, ...]]:
@@ -152,7 +164,8 @@ def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:
         changes: dict[str, Any] = {
             key: spec[key] for key in spec if key in ("listen", "sync", "peers")
         }
-        if _peer_urls(old) == _peer_urls(spec):  # the user may have added passwords to them
+        # The user may have added passwords to own peers. Embedded ones have our accounts.
+        if _peer_urls(old) == _peer_urls(spec) and "username" not in _peers(spec)[0]:
             changes = {"listen": spec["listen"]}
         spec = configuration.merge(old, changes)
         if spec == old:
@@ -161,4 +174,8 @@ def _update(file: Path, kind: str, spec: dict[str, Any]) -> None:
 
 
 def _peer_urls(spec: dict[str, Any]) -> list[str]:
-    return [peer["url"] for peer in spec.get("sync", spec)["peers"]]
+    return [peer["url"] for peer in _peers(spec)]
+
+
+def _peers(spec: dict[str, Any]) -> specs.Entries:
+    return list(spec.get("sync", spec)["peers"])

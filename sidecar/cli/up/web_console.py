@@ -8,7 +8,7 @@ from pathlib import Path
 from sidecar.cli.http_client import local_url
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.output import console
-from sidecar.cli.scaffold import specs
+from sidecar.cli.scaffold import accounts, specs
 from sidecar.cli.up.children import Children
 from sidecar.cli.up.gate_files import AUTHORITY_FILE, SIDECAR_FILE, read_spec
 from sidecar.config import read
@@ -59,7 +59,7 @@ def _configure(folder: Path, address: Address) -> None:
     audit = read.read_sidecar(folder / SIDECAR_FILE, os.environ, files=False).config.audit.dir
     authority = read.read_authority(folder / AUTHORITY_FILE, os.environ, files=False).config
     spec = specs.console(
-        read_spec(folder / SIDECAR_FILE)["sync"]["peers"],
+        [_as_viewer(folder, peer) for peer in read_spec(folder / SIDECAR_FILE)["sync"]["peers"]],
         [] if authority.public is None else [local_url(authority.public)],
         [os.path.relpath(audit, folder)],
         address,
@@ -75,3 +75,11 @@ def _configure(folder: Path, address: Address) -> None:
         if spec == old:
             return
     configuration.write(file, CONSOLE, "local", spec)
+
+
+def _as_viewer(folder: Path, peer: dict[str, str]) -> dict[str, str]:
+    """Return a peer of the sidecar for the console. The account of a service reads no reports."""
+    domain, is_of_service, _ = peer.get("username", "").partition("/")
+    if is_of_service and (folder / accounts.password_file(accounts.VIEWER)).exists():
+        return {**peer, **accounts.login(domain, accounts.VIEWER)}
+    return peer
