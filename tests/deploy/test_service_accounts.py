@@ -88,6 +88,7 @@ def test_a_service_can_do_what_a_sidecar_does(server):
         *(f"HGET {P}{key} 1" for key in ("leaves:a", "index:a", "proof:a", "heads")),
         *(f"PSETEX {key} 9000 x" for key in (OWN.report, OWN.nonce, OWN.log(0), OWN.log(9999))),
         f"HVALS {P}halts", f"GET {OWN.log(0)}", "ECHO x",
+        f"GET {P}governance:a", f"HVALS {P}proof:a:claims",  # for `epochgate check` in a pod
     ]  # fmt: skip
     assert permitted(server, "chat", commands) == commands
 

@@ -25,6 +25,8 @@ def accounts(deployment: Deployment) -> Iterator[Finding]:
         yield Finding("skipped", "no peer can be read")
     elif not _has_accounts(deployment):
         yield Finding("skipped", "the peers have no accounts, so one pod can harm all others")
+    elif deployment.files.is_of_service:
+        yield Finding("ok", "this sidecar has the account of a service")
     else:
         shared = _shared_account(deployment)
         findings = deployment.files.target.run(lambda peers: _read(deployment, shared, peers))
@@ -141,7 +143,8 @@ def _limits(
     elif maxmemory < (least := server_limits.memory_bytes(maxclients, sidecars)):
         text = f"{peer} has {maxmemory // MIB} MiB, but its `maxclients` and this fleet need"
         yield Finding("warning", f"{text} {-(-least // MIB)} MiB", advice)
-    if policy != server_limits.POLICY and not policy.startswith("allkeys"):  # `peers` names these
+    # The check `peers` names the policies that evict all keys.
+    if not policy.startswith(("volatile-lfu", "volatile-lru", "allkeys")):
         harm = "keep beats and halts out" if policy == "noeviction" else "evict other pods' reports"
         settings = [f"maxmemory-policy {server_limits.POLICY}", *server_limits.CONNECTION_LIMITS]
         yield Finding(

@@ -26,6 +26,11 @@ class Files:
     sidecar_file: Path | None = None
 
     @property
+    def is_of_service(self) -> bool:
+        """Whether the account is that of a service, which cannot read reports or settings."""
+        return any("/" in (peer.username or "") for peer in self.target.addresses)
+
+    @property
     def configs(self) -> list[AuthorityConfig | SidecarConfig]:
         """The configurations that were given."""
         return [config for config in (self.authority, self.sidecar) if config is not None]

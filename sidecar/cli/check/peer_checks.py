@@ -10,6 +10,7 @@ from sidecar.config.traffic import Address
 
 VERSION_MIN = (7, 0)
 MEMORY_PERCENT = 80
+ASK_AS_AUTHORITY = "To see more than a service may, run: epochgate check --config authority.yaml"
 
 
 def peers(deployment: Deployment) -> Iterator[Finding]:
@@ -23,9 +24,10 @@ def peers(deployment: Deployment) -> Iterator[Finding]:
             failure = fleet.failures[address.id]
             yield Finding("failed", f"{name} cannot be read: {failure}", _advise(failure))
         elif not (info := fleet.servers[address.id]):
+            advice = f"Run this on the server: ACL SETUSER {address.username or 'default'} +info"
             yield Finding(
                 "skipped", f"{name} answers, but does not show its version and settings",
-                f"Run this on the server: ACL SETUSER {address.username or 'default'} +info",
+                ASK_AS_AUTHORITY if deployment.files.is_of_service else advice,
             )  # fmt: skip
         elif (twin := first_with_id.setdefault(info.get("run_id", name), name)) != name:
             yield Finding(

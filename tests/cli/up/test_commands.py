@@ -107,6 +107,21 @@ def test_added_settings_survive_a_change_of_ports(up, service, folder):
     assert (proxy.inbound.port, proxy.limits.connections) == (port, 7)
 
 
+def test_a_folder_with_the_shared_account_gets_the_account_of_its_service(up, service, folder):
+    up(service.port)
+    file = folder / gate_files.SIDECAR_FILE
+    domain = read.read_sidecar(file, {}).config.sync.peers[0].username.partition("/")[0]
+    text = file.read_text().replace(f"{domain}/model", f"{domain}-reader")
+    text = text.replace("services/model.password", "reader")
+    file.write_text(text.replace("service: model", "service: chat"))
+    (folder / "passwords/reader").write_text("shared\n")
+    up(service.port)
+    peers = read.read_sidecar(file, {}).config.sync.peers
+    assert {peer.username for peer in peers} == {f"{domain}/chat"}
+    users = (folder / "peers/users.acl").read_text()
+    assert all(f"user {domain}{name} " in users for name in ("/chat", "-reader"))
+
+
 def test_the_choice_against_a_console_is_remembered(up, service, folder):
     choices = []
     for words in ([service], ["--no-console"], [], ["--console"]):
@@ -131,7 +146,9 @@ def test_two_gates_that_start_at_once_get_different_ports_for_their_consoles(
     config = read.read_console(folder / web_console.FILE, {}).config
     assert config.governance == (folder / "state" / "authority-1",)
     assert f"http://{config.public}" == second
-    assert config.peers == read.read_sidecar(folder / gate_files.SIDECAR_FILE, {}).config.sync.peers
+    peers = read.read_sidecar(folder / gate_files.SIDECAR_FILE, {}).config.sync.peers
+    assert [peer.port for peer in config.peers] == [peer.port for peer in peers]
+    assert {peer.password_file.name for peer in config.peers} == {"viewer"}
 
 
 def test_a_mistake_in_the_file_of_the_console_is_only_a_warning(up, service, folder, capsys):
