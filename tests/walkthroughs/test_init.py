@@ -18,7 +18,7 @@ def test_with_three_plain_servers(initialised):
     assert "2 authorities sign beats" in initialised.output
     assert "a restart may delete its accounts" in initialised.output
     clients = initialised.peers[0].do("CLIENT", "LIST").decode()
-    assert {"prod/chat", "prod-writer"} <= set(re.findall(r"user=(\S+)", clients))
+    assert {"prod/model", "prod-writer"} <= set(re.findall(r"user=(\S+)", clients))
 
 
 def test_without_any_option_and_its_readme_stops_everything(isolated, tmp_path):

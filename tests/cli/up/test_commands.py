@@ -108,14 +108,14 @@ def test_added_settings_survive_a_change_of_ports(up, service, folder):
 
 
 def test_a_folder_with_the_shared_account_gets_the_account_of_its_service(up, service, folder):
-    up(service.port)
+    up(service)
     file = folder / gate_files.SIDECAR_FILE
     domain = read.read_sidecar(file, {}).config.sync.peers[0].username.partition("/")[0]
     text = file.read_text().replace(f"{domain}/model", f"{domain}-reader")
     text = text.replace("services/model.password", "reader")
     file.write_text(text.replace("service: model", "service: chat"))
     (folder / "passwords/reader").write_text("shared\n")
-    up(service.port)
+    up(service)
     peers = read.read_sidecar(file, {}).config.sync.peers
     assert {peer.username for peer in peers} == {f"{domain}/chat"}
     users = (folder / "peers/users.acl").read_text()
