@@ -28,8 +28,7 @@ def halts(deployment: Deployment) -> Iterator[Finding]:
         nearest = suggest_name(body.scope.value, known[body.scope.kind])
         yield Finding(
             "warning",
-            f"halt {body.halt_id} ({body.scope}) stops no sidecar that reports"
-            f"{nearest}",
+            f"halt {body.halt_id} ({body.scope}) stops no sidecar that reports{nearest}",
             "If the name is misspelled, see: epochgate explain halt-stops-nothing",
         )
     if not idle:
