@@ -211,7 +211,7 @@ def test_attack_by_a_domain_that_contains_commands(tmp_path: Path, domain: str) 
 
 def test_peers_evict_only_keys_that_expire() -> None:
     lines = (DEPLOY / "redis" / "redis.conf").read_text().splitlines()
-    for line in ("maxmemory-policy volatile-lfu", "appendonly yes", "protected-mode yes"):
+    for line in ("maxmemory-policy volatile-lru", "appendonly yes", "protected-mode yes"):
         assert line in lines
     assert not [line for line in lines if line.startswith(("replicaof", "cluster-"))]
 

@@ -71,7 +71,7 @@ def _server(name: str, address: PeerAddress, info: Mapping[str, str]) -> Iterato
     if limit and info.get("maxmemory_policy", "").startswith("allkeys"):
         yield Finding(
             "warning", f"{name} deletes keys when its memory is full",
-            "Set `maxmemory-policy volatile-lfu` on the server.",
+            "Set `maxmemory-policy volatile-lru` on the server.",
         )  # fmt: skip
     if limit and (percent := 100 * _number(info.get("used_memory", "")) // limit) >= MEMORY_PERCENT:
         yield Finding("warning", f"{name} uses {percent} % of its memory", "Raise `maxmemory`.")

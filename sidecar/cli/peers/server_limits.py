@@ -6,7 +6,7 @@ from sidecar.bounded_read import KIB, MIB
 from sidecar.cli import bundled_files
 
 SHIPPED_SIDECARS = 1600  # what the limits of deploy/redis/redis.conf are for
-POLICY = "volatile-lfu"
+POLICY = "volatile-lru"
 CONNECTION_LIMITS = (
     "proto-max-bulk-len 2mb",
     "client-query-buffer-limit 4mb",
