@@ -18,6 +18,7 @@ from sidecar.authority.signing import (
     service_entries,
 )
 from sidecar.authority.signing.epoch_diff import Change
+from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch import dates, versions
@@ -106,7 +107,7 @@ async def prepare(
     plan = _complete_removals(before, plan)
     epoch_checks.check_beat_interval(plan, beats)
     changes, loosened = _compare(before.plan, plan)
-    warnings += _warn_of_observing(plan)
+    warnings += _warn_of_observing(plan) + divergence_warnings(plan.max_diverged, plan.instances)
     dates.check_end(reading, plan.life_ms)
     key_ids: list[str] = []
     if signers is not None:
