@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
+from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.authority.signing.peer_failures import CANNOT_LIST
 from sidecar.cli.check import shared_keys
 from sidecar.cli.check.deployment import Deployment
@@ -49,6 +50,7 @@ def epoch(deployment: Deployment) -> Iterator[Finding]:
         )  # fmt: skip
     else:
         yield Finding("ok", f"epoch {newest.seq} of the domain {fleet.trust.domain} is published")
+    yield from _ineffective_limits(deployment)
     for order in fleet.state.orders.active:
         scope = order.body.scope
         if scope.kind != "drill":
@@ -57,6 +59,14 @@ def epoch(deployment: Deployment) -> Iterator[Finding]:
                 "warning", f"a halt is in force ({name}): {order.body.reason}",
                 f"To end it: {_command(deployment, Role.RESUME, 'clear', order.body.halt_id)}",
             )  # fmt: skip
+
+
+def _ineffective_limits(deployment: Deployment) -> Iterator[Finding]:
+    if deployment.epoch is not None:
+        signed = deployment.epoch.predicate
+        for warning in divergence_warnings(signed.telemetry.max_diverged, signed.scope.instances):
+            text, _, advice = warning.partition("; ")
+            yield Finding("warning", text, f"To enforce the limit, {advice}.")
 
 
 def entries(deployment: Deployment) -> Iterator[Finding]:

@@ -10,7 +10,7 @@ from sidecar.authority.fleet import SILENT
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
-from sidecar.cli.fleet_status.enforcement import read_enforcement
+from sidecar.cli.fleet_status.enforcement import read_enforcement, read_epoch_warnings
 from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
@@ -44,6 +44,7 @@ class Overview:
     gaps: Sequence[str] = ()  # why sidecars may be missing
     surplus: Mapping[str, Sequence[str]] = field(default_factory=dict)  # names by service
     is_unreadable: bool = False  # peers have answered, but none of them with the reports
+    warnings: Sequence[str] = ()  # about the epoch that the beats name
 
 
 def print_fleet(
@@ -66,7 +67,7 @@ def print_fleet(
         what = "returned the reports" if seen.is_unreadable else "answered"
         why = explain_failures(seen.failed)
         raise CliError(f"fleet: no peer {what} {why}", console.UNAVAILABLE)
-    found = [*seen.gaps, *problems.list_problems(seen.instances, seen.watch)]
+    found = [*seen.gaps, *problems.list_problems(seen.instances, seen.watch), *seen.warnings]
     if output == "json":
         (console.print_json_line if one_line else console.print_json)({
             "instances": [
@@ -118,9 +119,11 @@ async def read_overview(
             add_reported_silence(watch, live.instances)
             working = [peer for peer in peers if peer.id not in live.failures]
             words = await read_enforcement(working, trust, live.instances)
+            beats = [one.beat for one in watch.authorities if one.beat is not None]
             return Overview(
                 live.instances, watch, failed | live.failures, words, reader.gaps, reader.surplus,
                 is_unreadable=not working,
+                warnings=await read_epoch_warnings(working, trust, beats),
             )  # fmt: skip
         await asyncio.sleep(POLL_S)
 
