@@ -10,9 +10,10 @@ Rules:
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Collection, Container, Iterable, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
+from itertools import chain
 
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.peer_failures import CANNOT_LIST
@@ -23,12 +24,13 @@ from sidecar.core.instant import Now, boot_after
 from sidecar.core.issuer.events import AskPeer, PeerAnswered
 from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Fleet, Member
 from sidecar.core.issuer.reading import fleet_reader
+from sidecar.core.issuer.reading.pod_reads import POSTPONED_READS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.core.peers.replies import Refusal
+from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
 
@@ -36,6 +38,8 @@ Row = dict[str, object]
 SILENT = "silent"
 READ_MS = 10_000  # after this time, a read sends no further batch
 SLOW_PEER_S = 0.3  # how long a read with a quorum waits at least for the other peers
+VERIFIED_MAX = INSTANCES_MAX + 512  # for each peer, so that the first read finds a surplus too
+BATCH_COMMANDS = 256  # a peer drops a client whose unread replies exceed 16 MB
 SERVICES_NAMED = 5
 WRONG_ACCOUNT = f"{PeerFault.DENIED.value}: {CANNOT_LIST}"
 
@@ -62,11 +66,13 @@ class FleetReader:
         self, peers: Sequence[PeerLike], domain: str, services: Collection[str] = (),
         issuers: Iterable[str] = (), *, fleet: Fleet | None = None, time_ms: int = READ_MS,
     ) -> None:  # fmt: skip
-        self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, 2 * INSTANCES_MAX * len(peers))
+        self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, VERIFIED_MAX * len(peers))
         self.failures: dict[str, str] = {}
         self.core = fleet_reader.FleetReader(domain, self.fleet, time_ms, frozenset(services))
         self._peers, self._services = peers, services
         self._domain, self._issuers = domain, tuple(issuers)
+        # A pod that is left out is looked at only in some reads, so the fleet may forget it.
+        self._left_out = deque[Mapping[str, list[str]]](maxlen=POSTPONED_READS + 1)
 
     @property
     def has_wrong_account(self) -> bool:
@@ -76,7 +82,7 @@ class FleetReader:
     @property
     def surplus(self) -> dict[str, list[str]]:
         """Service -> names of its instances that are left out because the fleet is full."""
-        found = self.fleet.surplus.items()
+        found = chain.from_iterable(surplus.items() for surplus in self._left_out)
         return {one: names for one, names in found if not self._services or one in self._services}
 
     @property
@@ -145,6 +151,7 @@ class FleetReader:
     def verify(self, now: Now) -> list[Member]:
         """Verify what `fetch` got, and return the instances. Takes 0.2 ms for each new report."""
         self.core.finish(now)
+        self._left_out.append(self.fleet.surplus)
         for peer, kind in self.core.failures.items():
             self.failures.setdefault(peer, f"{kind}: it did not return the reports")
         return self.fleet.members
@@ -153,14 +160,22 @@ class FleetReader:
         self, peer: PeerLike, queue: deque[AskPeer], take: Callable[[PeerAnswered], None]
     ) -> None:
         while queue:
-            ask, tag = queue[0], fresh_bytes(16)
-            replies = await peer.run(ask.commands, ask.max_bytes, tag, ask.value_max_bytes)
+            ask = queue[0]
+            replies = await _run_in_parts(peer, ask)
             take(PeerAnswered(ask.peer, ask.round, replies))
             if ask.commands[-1][0] == "HVALS" and isinstance(last := replies[-1], Refusal):
                 is_denied = last.fault is PeerFault.DENIED
                 raise PeerError(last.fault, CANNOT_LIST if is_denied else last.detail)
         if peer.id in self.core.refused:
             await check_no_pods(peer, self._domain, self._issuers)
+
+
+async def _run_in_parts(peer: PeerLike, ask: AskPeer) -> list[BatchReply]:
+    replies: list[BatchReply] = []
+    for start in range(0, len(ask.commands), BATCH_COMMANDS):
+        part = ask.commands[start : start + BATCH_COMMANDS]
+        replies += await peer.run(part, ask.max_bytes, fresh_bytes(16), ask.value_max_bytes)
+    return replies
 
 
 async def check_no_pods(peer: PeerLike, domain: str, issuers: Iterable[str]) -> None:

@@ -7,6 +7,7 @@ import pytest
 from redis import Redis
 
 from sidecar import clock
+from sidecar.authority.fleet import FleetReader
 from sidecar.authority.instances import all_checkpoints
 from sidecar.cli.options import remembered_options
 from sidecar.cli.output.console import TIMED_OUT, UNAVAILABLE, CliError
@@ -18,6 +19,7 @@ from sidecar.core.objects import report
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
+from sidecar.sync.redis_client import Peer
 from tests import builders
 from tests.cli.fleet_status import test_overview
 from tests.valkey import HOST
@@ -129,6 +131,27 @@ def test_a_watch_fails_only_for_surplus_in_its_scope(fleet, monkeypatch, scope, 
     result = issue(fleet, "--force", "--watch", "--timeout", "1ms", "--compare-for", "1ms", *scope)
     assert result.exit_code == status, result.output
     assert result.stderr.count("warning: this command does not see all sidecars") == 1
+
+
+async def test_surplus_is_remembered_between_slow_reads(fleet, monkeypatch):
+    monkeypatch.setattr(core_fleet, "INSTANCES_MAX", 1)
+    store(fleet.servers[0], [1, 2])
+    with closing(Peer(fleet.servers[0].address(), 5000)) as peer:
+        reader = FleetReader([peer], "test")
+        for seq in (1, 2, 3):
+            store(fleet.servers[0], [1, 2], seq=seq)
+            await reader.read(builders.now(seq * 6000))
+            assert list(reader.surplus) == ["model"]
+
+
+def test_long_junk_of_one_service_does_not_make_a_peer_drop_the_reader(fleet):
+    server = fleet.servers[0]
+    server.do("CONFIG", "SET", "client-output-buffer-limit", "normal 16mb 4mb 5")
+    junk = "x" * 16_384
+    server.do("MSET", *(part for n in range(3000) for part in (keys_of(n, "evil").report, junk)))
+    names = store(server, [1], "chat")
+    result = wait(fleet, "-o", "json")
+    assert (json.loads(result.stdout)["reached"], result.stderr) == (names, "")
 
 
 def test_wait_does_not_succeed_before_the_search_has_finished(fleet, monkeypatch):
