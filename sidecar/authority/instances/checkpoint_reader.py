@@ -17,7 +17,7 @@ from sidecar.authority.instances.tracker import DayTracker
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.core import canonical
 from sidecar.core.envelope import PublicKey
-from sidecar.core.issuer.reading.batches import in_turn
+from sidecar.core.issuer.instances.turns import in_turn
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log import checkpoint, note
 from sidecar.core.log.note import NoteKey
