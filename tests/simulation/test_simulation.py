@@ -242,7 +242,8 @@ def test_accounts_change_without_a_denial() -> None:
 @pytest.mark.parametrize("hostile_neighbour", [False, True])
 def test_a_hostile_pod_and_a_lying_peer_cause_no_denial(*, hostile_neighbour: bool) -> None:
     options = {**OWN_KEYS, "hostile_every_ms": 150, "accomplice": True, "instances_max": 8,
-               "hostile_neighbour": hostile_neighbour, "faults_ms": 4000, "calm_ms": 100}  # fmt: skip
+               "hostile_neighbour": hostile_neighbour, "faults_ms": 4000,
+               "calm_ms": 100}  # fmt: skip
     outcome = run(1, **{**CALM, **options})
     assert outcome.violation is None, command.report(outcome)
     assert outcome.promised > 30

@@ -4,7 +4,7 @@ The invariants compare the behaviour of the code with these facts. What each sid
 `seen.py`.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -77,7 +77,8 @@ class Truth:
         by_sha: Digest -> any epoch with enough signatures, also a thief's.
         proofs: Bytes of a proof that an authority made -> digests of its beat and its report.
         reports: Digest of a report -> who made it when.
-        signed_reports: Instance -> digest and envelope of its first and its newest report.
+        first_reports: Instance -> digest and envelope of its first report.
+        on_report: Takes the same for each report.
         nonce_of: Digest of a report -> the start of its nonce, which its entry repeats.
         nonces: The start of a nonce -> who drew it when.
         leaves: A leaf under a fleet root -> the report or nonce that it proves to be older.
@@ -116,7 +117,8 @@ class Truth:
         self.halts = self.pinned = NO_HALTS
         self.proofs: dict[bytes, tuple[str, str]] = {}
         self.reports: dict[str, Made] = {}
-        self.signed_reports: dict[str, list[tuple[str, bytes]]] = {}
+        self.first_reports: dict[str, tuple[str, bytes]] = {}
+        self.on_report: Callable[[str, tuple[str, bytes]], None] = lambda *_: None
         self.nonce_of: dict[str, bytes] = {}
         self.nonces: dict[bytes, Made] = {}
         self.leaves: dict[str, Made] = {}
@@ -176,7 +178,8 @@ class Truth:
         sha256 = canonical.digest(payload)
         self.reports[sha256] = self.leaves[sha256] = made
         self.nonce_of[sha256] = nonce
-        self.signed_reports.setdefault(made.instance, [(sha256, raw)])[1:] = [(sha256, raw)]
+        self.first_reports.setdefault(made.instance, (sha256, raw))
+        self.on_report(made.instance, (sha256, raw))
 
     def nonce_leaf(self, report_sha256: str, nonce: bytes) -> str:
         """Return the name of a nonce leaf. It proves something if one process made both parts."""

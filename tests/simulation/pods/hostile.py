@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from sidecar.core import canonical
+from sidecar.core.instant import NS_PER_MS
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import pod_keys, redis_keys
@@ -67,11 +68,12 @@ class HostilePod:
         self._key = builders.instance_key(HOSTILE_NUMBER)
         self._alive: dict[PodKeys, Signed] = {}
         self._copies: dict[str, PodKeys] = {}  # instance -> where it writes that one's reports
-        self._seq = 0
+        self._seq = self._copying_until_ns = 0
         self.uses_shared_account = True
         self.may_crowd_out = scenario.hostile_neighbour
         if scenario.hostile_every_ms and scenario.accomplice:
             peers[0].misleads = self._mislead
+            truth.on_report = self._copy
 
     def strike(self) -> None:
         """Do one hostile thing, and show that all its names are alive."""
@@ -125,9 +127,21 @@ class HostilePod:
             self._alive[self._new_keys()] = self._report(key)
 
     def _replay(self) -> None:
-        for instance, made in self._truth.signed_reports.items():
+        """Copy old reports. An accomplice passes on each new one for a while, and then none."""
+        world, scenario = self._world, self._scenario
+        if not scenario.accomplice:
+            for instance, made in self._truth.first_reports.items():
+                self._alive[self._copies.setdefault(instance, self._new_keys())] = made
+        elif world.now_ns > self._copying_until_ns + 2 * scenario.ttl_ms * NS_PER_MS:
+            beats = world.rng.randint(1, 6)
+            self._copying_until_ns = world.now_ns + beats * scenario.interval_ms * NS_PER_MS
+
+    def _copy(self, instance: str, signed: Signed) -> None:
+        """Write the copy of a new report, even before its pod has reached the honest peers."""
+        if self._world.now_ns < self._copying_until_ns:
             keys = self._copies.setdefault(instance, self._new_keys())
-            self._alive[keys] = made[-1 if self._scenario.accomplice else 0]
+            self._alive[keys] = sha256, raw = signed
+            self._write(keys, raw, fleet_leaves.encode_entry(sha256, self._world.rng.randbytes(16)))
 
     def _false(self) -> None:
         rng = self._world.rng
@@ -167,7 +181,7 @@ class HostilePod:
                 commands.answer(peer, user, ("PSETEX", keys.nonce, str(life_ms), entry), NAME)
             has_shared = peer.accounts is None or acl.SHARED in peer.accounts
             if has_shared and self.uses_shared_account and rng.random() < 0.2:
-                field = rng.choice((keys.name, *self._truth.signed_reports))
+                field = rng.choice((keys.name, *self._truth.first_reports))
                 peer.put_field(redis_keys.reports_key(DOMAIN), field, raw)
                 peer.troubled_ns, self.may_crowd_out = self._world.now_ns, True
 
