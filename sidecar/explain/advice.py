@@ -244,7 +244,9 @@ ADVICE: dict[str, Advice] = {
         "A peer or a witness has stored a checkpoint of this log, but the checkpoint does not "
         "match the records on the disk. The records were therefore changed.",
         "As evidence, keep the audit folder and the output of `HGET eg:{domain}:heads <log>` from "
-        "each peer. Then give the pod a new state folder and a new audit folder."),
+        "each peer. With the account of a service, the checkpoints are in the keys "
+        "`eg:{domain}:pod:<service>:*:log:*`. Then give the pod a new state folder and a new audit "
+        "folder."),
     "EG707": Advice(
         "According to a checkpoint on a peer or a witness, this log had more records than the disk "
         "contains now. Either an older copy was restored, or records were deleted.",
