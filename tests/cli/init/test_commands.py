@@ -1,12 +1,12 @@
 """The files of `epochgate init`; tests/walkthroughs runs the commands that it prints."""
 
+import re
 import subprocess
 
 import pytest
 import yaml
 from click.testing import CliRunner
 
-from sidecar.cli.init import folder
 from sidecar.cli.main import epochgate
 from sidecar.cli.output import questions
 from sidecar.cli.scaffold import accounts, keys, option_values
@@ -42,11 +42,13 @@ def test_the_configurations_are_valid_and_repeat_no_default(run, tmp_path):
         assert run(f"config check --offline {name}.yaml --strict").exit_code == 0
 
 
-def test_the_console_reads_as_a_sidecar_does_and_finds_its_log(run, tmp_path):
+def test_the_console_reads_as_viewer_and_finds_the_log_of_the_sidecar(run, tmp_path):
     run("init . --listen 18001")
     sidecar = read.read_sidecar(tmp_path / "sidecar.yaml", {}).config
     console = read.read_console(tmp_path / "console.yaml", {}).config
-    assert (console.peers, console.logs) == (sidecar.sync.peers, (sidecar.audit.dir,))
+    assert [peer.port for peer in console.peers] == [peer.port for peer in sidecar.sync.peers]
+    assert {peer.password_file.name for peer in console.peers} == {"viewer"}
+    assert console.logs == (sidecar.audit.dir,)
     assert console.authorities == ("http://127.0.0.1:18013", "http://127.0.0.1:18015")
     assert console.public.port == 18020
 
@@ -63,13 +65,25 @@ def test_no_secret_is_printed_or_gets_into_git(run, tmp_path, platform):
         assert (tmp_path / name).stat().st_mode & 0o777 == 0o600
 
 
+@pytest.mark.parametrize("platform", ["systemd", "compose"])
+def test_each_sidecar_gets_only_the_password_of_its_service(run, tmp_path, platform):
+    run(f"init . --for {platform} --service chat,embed")
+    text = (
+        tmp_path / {"systemd": "systemd/install.sh", "compose": "compose.yaml"}[platform]
+    ).read_text()
+    found = re.findall(r"[ .]/?passwords/((?!writer|digest)[a-z/.]+)", text)
+    assert found == ["services/chat.password", "services/embed.password"]
+    assert "reader" not in (tmp_path / accounts.ACL_FILE).read_text()
+    assert "operator" not in (tmp_path / accounts.SCRIPT_FILE).read_text()
+
+
 def test_a_terminal_is_asked_until_each_answer_is_valid(run, tmp_path, monkeypatch):
     monkeypatch.setattr(questions, "can_ask", lambda: True)
     result = run("init .", input="My Fleet\nmine\n6379 6380 6381\nchat, embed\nOllama\n\n")
     assert "try 'my-fleet'" in result.output
     config = read.read_sidecar(tmp_path / "sidecar-embed.yaml", {}).config
     assert [peer.port for peer in config.sync.peers] == [6379, 6380, 6381]
-    assert config.sync.peers[0].username == "mine-reader"
+    assert config.sync.peers[0].username == "mine/embed"
     assert "127.0.0.1:11434" in result.stdout
 
 
@@ -100,7 +114,7 @@ def test_existing_files_are_never_replaced(run, tmp_path):
 
 
 def test_a_failed_write_leaves_an_empty_folder(run, tmp_path, monkeypatch):
-    monkeypatch.setattr(folder, "ACCOUNTS_FILE", "trust.json/below-a-file")
+    monkeypatch.setattr(accounts, "SCRIPT_FILE", "trust.json/below-a-file")
     assert run("init .").exit_code
     assert not list(tmp_path.iterdir())
 
