@@ -180,10 +180,10 @@ async def test_an_acknowledgement_of_an_older_report_is_reported(world: World) -
 def unwritable(world: World) -> Iterator[World]:
     """Let peers refuse reports."""
     for valkey in world.hand.valkeys:
-        valkey.do("ACL", "SETUSER", "default", "-hset")
+        valkey.do("ACL", "SETUSER", "default", "-hset", "-psetex")
     yield world
     for valkey in world.hand.valkeys:
-        valkey.do("ACL", "SETUSER", "default", "+hset")
+        valkey.do("ACL", "SETUSER", "default", "+hset", "+psetex")
 
 
 @produces(Reason.TELEMETRY_BACKPRESSURE)
