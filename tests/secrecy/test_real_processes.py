@@ -1,5 +1,6 @@
 """What real processes leave behind: core files, modes of files, and traces of their secrets."""
 
+import base64
 import json
 import os
 import re
@@ -14,6 +15,7 @@ import pytest
 
 from sidecar.cli.local_fleet import processes
 from sidecar.cli.local_fleet.processes import Process
+from sidecar.cli.main import main
 from sidecar.processes.system import core_files
 from tests.paths import ROOT
 
@@ -49,7 +51,7 @@ def secrets_in(folder):
     for path in files(folder):
         if seed := re.search(rb'"seed":"(\w+)"', path.read_bytes()):
             found[seed[1]] = path
-        elif path.parent.name == "passwords" or path.suffix == ".key":
+        elif "passwords" in path.relative_to(folder).parts or path.suffix == ".key":
             found[path.read_bytes().strip()] = path
     return found
 
@@ -61,7 +63,8 @@ def assert_kept_secret(folder, texts=()):
     assert [path for path in secrets.values() if path.stat().st_mode & 0o077] == []
     others = {path: path.read_bytes() for path in files(folder) if path not in secrets.values()}
     places = others | dict(enumerate(texts))
-    wanted = secrets | {MARK.encode(): "the mark"}
+    encoded = {base64.b64encode(secret[:30]): path for secret, path in secrets.items()}
+    wanted = secrets | encoded | {MARK.encode(): "the mark"}
     assert [(wanted[s], at) for s in wanted for at, text in places.items() if s in text] == []
 
 
@@ -138,6 +141,34 @@ def test_init_gives_the_same_modes_under_any_umask_and_prints_no_secret(tmp_path
     assert made[0] == made[1]
     assert set(made[0].values()) <= MODES
     assert made[0]["trust.json"] == 0o644
+
+
+STAND_IN = """#!/bin/sh
+echo "$0 $*" >> "$CALLS/arguments"; /usr/bin/env >> "$CALLS/arguments"
+case "$*" in
+  *--filename=-*|*--values=-*) /bin/cat >> "$CALLS/input of ${0##*/}";;
+  *--ignore-not-found*) ;;
+  *--output=json*) echo '{"items": []}';;
+esac
+"""
+
+
+def test_cluster_install_gives_secrets_only_to_the_input_of_kubectl(tmp_path, monkeypatch, capsys):
+    """Helm would keep its values in the history of the release."""
+    folder, calls = tmp_path / "deployment", tmp_path / "calls"
+    calls.mkdir()
+    for program in ("kubectl", "helm"):
+        (tmp_path / program).write_text(STAND_IN)
+        (tmp_path / program).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setenv("CALLS", str(calls))
+    for words in (["init", "--for", "helm", "--yes"], ["cluster", "install", "--timeout", "1ms"]):
+        with pytest.raises(SystemExit):
+            main([*words, str(folder)])
+    assert b'"kind": "Secret"' in (calls / "input of kubectl").read_bytes()
+    assert b"helm upgrade" in (calls / "arguments").read_bytes()
+    shown = [(calls / name).read_bytes() for name in ("arguments", "input of helm")]
+    assert_kept_secret(folder, [*shown, *map(str.encode, capsys.readouterr())])
 
 
 @pytest.mark.parametrize(
