@@ -1,7 +1,8 @@
 """`make chaos`: run real processes under random faults, one seed after the other.
 
-make chaos                                          # 20 runs
-make chaos ARGS="--runs 1 --seed 7 --seconds 18"    # repeat one run
+make chaos                                          # a stolen pod, then 20 runs with faults
+make chaos ARGS="--only stolen-pod --seed 7"        # 20 sidecars, one of them hostile for a minute
+make chaos ARGS="--only faults --runs 1 --seed 7"   # repeat one run
 make chaos ARGS="--check FOLDER"                    # only check a run that was kept
 """
 
@@ -19,6 +20,8 @@ import yaml
 from tests import long_run
 from tests.chaos import checker, figures, history, run
 from tests.chaos.schedule import draw
+from tests.chaos.stolen_pod import scenario
+from tests.chaos.stolen_pod.thief import ATTACKS
 from tests.long_run import progress, say, table
 
 
@@ -30,6 +33,31 @@ def main(words):
         wrong = checker.check(kept)
         say(*wrong, *table(figures.HEAD, figures.figures(kept).row(wrong)))
         return 1 if wrong else 0
+    status = 0 if chosen.only == "faults" else _run_stolen_pod(chosen)
+    return status if chosen.only == "stolen-pod" else _run_faults(chosen) or status
+
+
+def _run_stolen_pod(chosen):
+    folder = Path(tempfile.mkdtemp(prefix="epochgate-stolen-pod-"))
+    options = scenario.Options(
+        chosen.seed, chosen.sidecars, chosen.attack_seconds, tuple(chosen.attack or ATTACKS)
+    )
+    progress(f"a stolen pod among {options.sidecars} sidecars, seed {options.seed}, in {folder}")
+    result = scenario.play(folder, options, long_run.timed_progress(""))
+    say(*table(("figure", "value"), *result.figures.items()), *result.wrong)
+    if result.wrong:
+        again = f"--only stolen-pod --seed {options.seed} --sidecars {options.sidecars}"
+        say(
+            f'kept: {folder}\nagain: make chaos ARGS="{again} --attack-seconds {options.seconds:g}"'
+        )
+        return 1
+    if not chosen.keep:
+        shutil.rmtree(folder)
+    say("the stolen pod harmed no other")
+    return 0
+
+
+def _run_faults(chosen):
     base = Path(tempfile.mkdtemp(prefix="epochgate-chaos-"))
     completed, rows, failed = [], [], 0
     for number in range(chosen.runs):
@@ -50,7 +78,7 @@ def main(words):
             progress(*table(figures.HEAD, rows[-1]))
         if wrong:
             failed += 1
-            again = f"--runs 1 --seed {seed} --seconds {chosen.seconds:g}"
+            again = f"--only faults --runs 1 --seed {seed} --seconds {chosen.seconds:g}"
             say(*wrong, f'kept: {folder}\nagain: make chaos ARGS="{again}"')
         elif not chosen.keep:
             shutil.rmtree(folder)
@@ -63,6 +91,10 @@ def main(words):
 
 def _arguments(words):
     parser = argparse.ArgumentParser(prog="python -m tests.chaos")
+    parser.add_argument("--only", choices=("stolen-pod", "faults"), help="run one scenario")
+    parser.add_argument("--sidecars", type=int, default=20, help="including the stolen one")
+    parser.add_argument("--attack-seconds", type=float, default=60.0, help="of the stolen pod")
+    parser.add_argument("--attack", choices=ATTACKS, action="append", help="instead of all")
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--seed", type=int, default=random.randrange(2**31),
                         help="of the first run; the next ones follow it")  # fmt: skip

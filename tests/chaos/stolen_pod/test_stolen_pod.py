@@ -1,0 +1,17 @@
+"""A short run of the scenario with few sidecars. `make chaos` has the long one."""
+
+import pytest
+
+from tests.chaos.stolen_pod import scenario
+
+pytestmark = [pytest.mark.redis, pytest.mark.slow]
+
+
+def test_a_stolen_pod_harms_no_other(tmp_path):
+    result = scenario.play(
+        tmp_path, scenario.Options(seed=1, sidecars=3, seconds=6), lambda _: None
+    )
+    assert result.wrong == [], f"folder: {tmp_path}"
+    figures = result.figures
+    assert figures["MiB written"] > 3 * 256
+    assert min(figures["instances invented"], figures["commands refused"], figures["permits"]) > 20
