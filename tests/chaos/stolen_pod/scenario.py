@@ -87,27 +87,27 @@ class _Run:
         self.latest = {}  # by sidecar: the answer to its last request
         self.answers = Counter()  # by sidecar and answer, once the sidecar has served
         self.serving = []
-        self.is_halt_expected = False
+        self.is_halt_expected = self.is_over = False
 
     async def play(self, stolen, honest, new):
         timeout = aiohttp.ClientTimeout(total=WAIT_MAX_S)
         async with aiohttp.ClientSession(timeout=timeout) as session, asyncio.TaskGroup() as tasks:
-            clients = [tasks.create_task(self.call(session, one)) for one in honest]
+            for sidecar in honest:
+                tasks.create_task(self.call(session, sidecar))
             if await self.until_all(honest, PERMIT, "before the attack"):
                 self.say("all sidecars permit")
                 with self.attack(stolen) as thief:
                     ends = time.monotonic() + self.options.seconds
                     await self.until(lambda: self.has_filled_peers(thief), "no peer was filled")
                     await asyncio.sleep(self.options.seconds / 4)
-                    clients.append(await self.start_new_pod(session, tasks, new))
+                    await self.start_new_pod(session, tasks, new)
                     while True:
                         await self.check_status()
                         await self.check_halt()
                         await asyncio.sleep(max(0, min(10, ends - time.monotonic())))
                         if time.monotonic() >= ends:
                             break
-            for client in clients:
-                client.cancel()
+            self.is_over = True
         self.check_answers()
         ended = [one.name for one in self.fleet.processes if one.has_ended and one is not stolen]
         self.result.wrong += [f"{name} is not running" for name in ended]
@@ -120,7 +120,7 @@ class _Run:
         plan = {
             "file": str(stolen.file), "seed": self.options.seed, "attacks": self.options.attacks,
             "ports": [int(address.rpartition(":")[2]) for address in addresses],
-            "seconds": self.options.seconds + 10 * WAIT_MAX_S,
+            "seconds": self.options.seconds + 5 * WAIT_MAX_S,
         }  # fmt: skip
         command = [sys.executable, "-m", "tests.chaos.stolen_pod.thief", json.dumps(plan)]
         thief = Process("thief", command, self.fleet.folder / "thief.log")
@@ -145,7 +145,7 @@ class _Run:
         return False
 
     async def call(self, session, sidecar):
-        while True:
+        while not self.is_over:
             try:
                 async with session.get(f"{sidecar.url}/v1/models") as response:
                     await response.read()
@@ -180,12 +180,11 @@ class _Run:
         new.start()
         await asyncio.to_thread(new.wait_until_listening)
         began = time.monotonic()
-        client = tasks.create_task(self.call(session, new))
+        tasks.create_task(self.call(session, new))
         if await self.until_all([new], PERMIT, "after its start"):
             self.measure(
                 "new pod served after ms", (time.monotonic() - began) * 1000, NEW_POD_MAX_MS
             )
-        return client
 
     async def command(self, *words):
         done = await asyncio.to_thread(self.fleet.run, *words, *PEERS)

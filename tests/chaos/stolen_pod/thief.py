@@ -196,7 +196,8 @@ class Thief:
         reader, writer = await asyncio.open_connection(HOST, port)
         with contextlib.closing(writer):
             writer.write(request)
-            await asyncio.wait_for(reader.readline(), 2)
+            async with asyncio.timeout(2):
+                await reader.readline()
         self.done["requests to the authority"] += 1
 
     def submission(self):
@@ -236,17 +237,13 @@ async def _attack(file, ports, seed, seconds, attacks):
     thieves = [Thief(Path(file), peer, ports, seed, done) for peer in range(3)]
     say("attacking")
     async with asyncio.TaskGroup() as tasks:
-        running = [
-            tasks.create_task(_repeat(getattr(thief, name), done))
-            for thief in thieves
-            for name in attacks
-        ]
+        for thief in thieves:
+            for name in attacks:
+                tasks.create_task(_repeat(getattr(thief, name), done))
         await stop.wait()
-        for task in running:
-            task.cancel()
-    say(json.dumps(done))
+        say(json.dumps(done))
+        os._exit(0)  # the connections that it holds would never close in order
 
 
 if __name__ == "__main__":
-    os.nice(5)  # a real thief would not use the cores of the peers
     uvloop.run(_attack(**json.loads(sys.argv[1])))
