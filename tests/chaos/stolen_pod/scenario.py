@@ -8,12 +8,14 @@ belong to the service of the stolen pod.
 import asyncio
 import contextlib
 import json
+import os
 import signal
 import sys
 import time
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import datetime
+from pathlib import Path
 
 import aiohttp
 import uvloop
@@ -126,7 +128,10 @@ class _Run:
         thief = Process("thief", command, self.fleet.folder / "thief.log")
         with processes.ending(thief):
             thief.start()
+            began, cpu_s = time.monotonic(), _cpu_s(self.fleet.authority)
             yield thief
+            share = (_cpu_s(self.fleet.authority) - cpu_s) / (time.monotonic() - began)
+            self.result.figures["CPU of the authority, %"] = round(100 * share)
             status = thief.end(signal.SIGTERM)
         done = next(thief.facts(), {})
         if status != 0 or not done:
@@ -187,7 +192,9 @@ class _Run:
             )
 
     async def command(self, *words):
+        began = time.monotonic()
         done = await asyncio.to_thread(self.fleet.run, *words, *PEERS)
+        self.measure(f"{words[0]} took ms", (time.monotonic() - began) * 1000, WAIT_MAX_S * 1000)
         if done.status:
             self.result.wrong.append(f"{words[0]} ended with {done.status}: {done.err[-500:]}")
         return done
@@ -240,6 +247,11 @@ class _Run:
                 self.result.figures["permits"] += count
             else:
                 self.result.wrong.append(f"{name} answered {count} requests with {answer}")
+
+
+def _cpu_s(process):
+    fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def _instance(sidecar):

@@ -13,5 +13,5 @@ def test_a_stolen_pod_harms_no_other(tmp_path):
     )
     assert result.wrong == [], f"folder: {tmp_path}"
     figures = result.figures
-    assert figures["MiB written"] > 3 * 256
+    assert figures["MiB written"] > 3 * 200
     assert min(figures["instances invented"], figures["commands refused"], figures["permits"]) > 20

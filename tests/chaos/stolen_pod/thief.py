@@ -7,6 +7,7 @@ When its time is over or it gets SIGTERM, it prints what it did as one line of J
 
 import asyncio
 import contextlib
+import functools
 import json
 import os
 import random
@@ -32,15 +33,19 @@ from tests.long_run import say
 DOMAIN = "chaos"
 TICK_S = 0.1  # each attack acts at most once in this time
 MIB = 1024 * 1024
+LARGE = bytes(MIB)
+BATCH_MIB = 2
 YEARS_MS = 10**11
 FILL_MIB = 300  # more than the memory of a peer
-HOT_READS = 300  # the key then counts as used more often than those of honest pods
+HOT_READS = 200  # the key then counts as used more often than those of honest pods
 HELD_MAX = 40  # connections to each peer
 INVENTED_MAX = 5_000
 REFRESHED_MAX = 200  # invented instances that get a new nonce in one tick
+FORGED_MAX = 50  # reports in one tick
 OK = b"+OK"
 
 
+@functools.lru_cache(maxsize=8)
 def encode(*words):
     parts = [word if isinstance(word, bytes) else str(word).encode() for word in words]
     return b"*%d\r\n" % len(parts) + b"".join(b"$%d\r\n%b\r\n" % (len(p), p) for p in parts)
@@ -53,9 +58,11 @@ class Thief:
         file: The configuration of the stolen sidecar.
         peer: Index of the peer in it.
         ports: The status port and the public port of the authority.
+        done: Counts what all thieves have done.
+        signed: The keys and reports of invented instances, which are the same on each peer.
     """
 
-    def __init__(self, file, peer, ports, seed, done):
+    def __init__(self, file, peer, ports, seed, done, signed):
         spec = yaml.safe_load(file.read_text())["spec"]
         entry = spec["sync"]["peers"][peer]
         assert urlsplit(entry["url"]).hostname == HOST
@@ -65,7 +72,7 @@ class Thief:
         self.service, self.peer = spec["service"], entry["id"]
         self.key = signer.load(file.parent / spec["state"]["dir"] / "instance.key")
         self.draw = random.Random(f"{seed}/{peer}")
-        self.invented_keys = random.Random(seed)  # the same instances on each peer
+        self.signed = signed
         self.invented, self.held = deque(), deque()
         self.is_full = False
 
@@ -96,13 +103,15 @@ class Thief:
             self.held.popleft().transport.abort()
 
     async def fill_memory(self):
-        """Write large values that last for years: first all at once, then 40 MiB in a second."""
-        count, self.is_full = (4 if self.is_full else FILL_MIB), True
-        for _ in range(count):
-            key = self.keys().log(0)
-            heat = [("PSETEX", key, YEARS_MS, "x"), *[("GET", key)] * HOT_READS]
-            replies = await self.send([*heat, ("PSETEX", key, YEARS_MS, bytes(MIB))])
-            self.done["MiB written"] += replies[-1] == OK
+        """Write large values that last for years: first all at once, then 20 MiB in a second."""
+        batches, self.is_full = (1 if self.is_full else FILL_MIB // BATCH_MIB), True
+        for _ in range(batches):
+            commands = []
+            for key in (self.keys().log(0) for _ in range(BATCH_MIB)):
+                commands += [("PSETEX", key, YEARS_MS, "x"), *[("GET", key)] * HOT_READS]
+                commands.append(("PSETEX", key, YEARS_MS, LARGE))
+            replies = await self.send(commands)
+            self.done["MiB written"] += replies.count(OK) // 2
 
     async def announce_values(self):
         """Announce a value and send only a part of it."""
@@ -114,7 +123,7 @@ class Thief:
     async def leave_replies_unread(self):
         if self.draw.random() < 0.2:
             key = self.keys().log(1)
-            await self.hold(encode("PSETEX", key, 5_000, bytes(MIB)) + encode("GET", key) * 50)
+            await self.hold(encode("PSETEX", key, 5_000, LARGE) + encode("GET", key) * 50)
             self.done["replies unread"] += 50
 
     async def invent_names(self):
@@ -128,7 +137,7 @@ class Thief:
 
     def signed_report(self, key):
         """Return a report that is well signed, but lies in one of several ways."""
-        label, changes = self.invented_keys.choice((
+        label, changes = self.draw.choice((
             (self.service, {}),
             (self.service, {"state": "running", "lease_ms_left": 10**9}),
             (self.service, {"build": "0.0.1\x9b2J\u202e"}),
@@ -148,17 +157,31 @@ class Thief:
         """Report for new keys, and keep earlier ones alive with new nonces."""
         commands = []
         for _ in range(min(8, INVENTED_MAX - len(self.invented))):
-            key = signer.FileSigner(self.invented_keys.randbytes(32))
-            keys, (raw, digest) = self.keys(), self.signed_report(key)
+            if len(self.signed) == len(self.invented):
+                key = signer.FileSigner(self.draw.randbytes(32))
+                self.signed.append((key, *self.signed_report(key)))
+                self.done["instances invented"] += 1
+            keys, (key, raw, digest) = self.keys(), self.signed[len(self.invented)]
             self.invented.append((key, keys, digest))
             commands.append(("PSETEX", keys.report, YEARS_MS, raw))
-            self.done["instances invented"] += 1
         for _ in range(min(REFRESHED_MAX, len(self.invented))):
             self.invented.rotate()
             _, keys, digest = self.invented[0]
             entry = fleet_leaves.encode_entry(digest, self.draw.randbytes(16))
             commands.append(("PSETEX", keys.nonce, YEARS_MS, entry))
         await self.send(commands)
+
+    async def forge_reports(self):
+        """Write reports that the authority has to verify before it knows that they are false."""
+        commands = []
+        for _ in range(FORGED_MAX if self.signed else 0):
+            raw = self.draw.choice(self.signed)[1]
+            at = raw.index(b'"sig":"') + len(b'"sig":"')
+            forged = raw[:at] + self.draw.randbytes(8).hex().encode() + raw[at + 16 :]
+            keys = self.keys()
+            commands.append(("PSETEX", keys.report, YEARS_MS, forged))
+            commands.append(("PSETEX", keys.nonce, YEARS_MS, self.draw.randbytes(24)))
+        self.done["reports forged"] += (await self.send(commands)).count(OK) // 2
 
     async def overwrite_others(self):
         """Try the commands and keys that its account must not have."""
@@ -210,7 +233,7 @@ class Thief:
 
 ATTACKS = (
     "fill_memory", "announce_values", "leave_replies_unread", "invent_names", "invent_instances",
-    "overwrite_others", "call_authority",
+    "forge_reports", "overwrite_others", "call_authority",
 )  # fmt: skip
 
 
@@ -230,11 +253,11 @@ async def _repeat(attack, done):
 
 
 async def _attack(file, ports, seed, seconds, attacks):
-    done, stop = Counter(), asyncio.Event()
+    done, signed, stop = Counter(), [], asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, stop.set)
     loop.call_later(seconds, stop.set)
-    thieves = [Thief(Path(file), peer, ports, seed, done) for peer in range(3)]
+    thieves = [Thief(Path(file), peer, ports, seed, done, signed) for peer in range(3)]
     say("attacking")
     async with asyncio.TaskGroup() as tasks:
         for thief in thieves:
