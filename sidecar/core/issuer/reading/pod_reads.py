@@ -7,8 +7,8 @@ Rules:
 * New names are found with SCAN. A pass continues over several reads if it is long. In one read,
   each service gets only a limited number of new names looked at.
 * A name becomes known if its report is valid and says the service of the key. If an instance has
-  two names, the first one stays until it is silent or the other one brings a newer report. So a
-  copy of a report displaces nobody.
+  two names, the first one stays until it is silent, or until the other one brings a newer report
+  or is the only one whose entry repeats the nonce of the report. So a copy displaces nobody.
 * Keys that no sidecar writes, invalid reports and the entries of dropped instances are removed.
   Checkpoints are left to expire, because their pod may come back.
 """
@@ -182,9 +182,11 @@ class PodReads:
         elif holder is not None and holder.report.key_id == report.key_id:
             if not is_newer(holder.report.body, report.body):
                 holder.report = report
-        elif report.key_id in fleet and (bound := self._bind(keys, report)):
+        elif report.key_id in fleet and (bound := self._bind(keys, report, entry)):
             self._set_entry(bound, entry, now)
-        if keys not in self._holders:
+        # A name that lost against a copy may be the pod's own, so the next read tries it again.
+        has_rival = report is not None and report.key_id in self.known
+        if keys not in self._holders and not has_rival:
             self._postponed.pop(keys, None)
             self._postponed[keys] = self._read
 
@@ -234,10 +236,15 @@ class PodReads:
         if isinstance(reply, bytes) and reply:  # GETRANGE returns nothing for a missing key
             self._found[keys] = Offer(reply, keys.service), entry
 
-    def _bind(self, keys: PodKeys, report: Report) -> KnownPod | None:
+    def _bind(self, keys: PodKeys, report: Report, entry: NonceEntry | None) -> KnownPod | None:
         if (first := self.known.get(report.key_id)) is not None:
             is_silent = self._read - first.changed_in >= SILENT_READS
-            if not is_silent and not is_newer(report.body, first.report.body):
+            is_genuine = (
+                report.sha256 == first.report.sha256
+                and _repeats_nonce(entry, report)
+                and not _repeats_nonce(first.entry, report)
+            )
+            if not (is_silent or is_genuine or is_newer(report.body, first.report.body)):
                 return None
             self._unbind(report.key_id)
         if (other := self._holders.get(keys)) is not None:
@@ -262,6 +269,10 @@ class PodReads:
     def _take_removals(self) -> list[WriteCommand]:
         keys, self._removable = self._removable, []
         return [("UNLINK", *keys)] if keys and self._may_write else []
+
+
+def _repeats_nonce(entry: NonceEntry | None, report: Report) -> bool:
+    return entry is not None and report.body.nonce.startswith(entry.nonce.hex())
 
 
 def _get_entry(pod: PodKeys) -> WriteCommand:

@@ -61,6 +61,17 @@ def test_a_replayed_report_does_not_take_the_place_of_its_instance(is_copy_first
             assert pod.write().is_covered(world.must_beat())
 
 
+def test_a_pod_that_copies_each_new_report_cannot_add_its_own_nonce() -> None:
+    world, thief = World(), PodKeys(DOMAIN, "chat", "0" * 32)
+    pod, covered = Pod(world, 1), []
+    for number in range(4):
+        pod.write(PEERS if number else ())
+        put(world, thief.report, pod.raw)
+        put(world, thief.nonce, fleet_leaves.encode_entry(pod.sha256, bytes([number]) * 16))
+        covered.append(pod.is_covered(world.must_beat()))
+    assert covered == [False, True, True, True]
+
+
 def test_a_peer_that_invents_nonces_spoils_only_its_own_turn() -> None:
     world = World()
     pod, covered = Pod(world, 1).write(), []
