@@ -113,11 +113,11 @@ class AccountFolder:
         for file in self._files:
             file.put(rules)
             self._add_missing(file, VIEWER)
-        if (file := self.server_file) is not None:
-            if not file.is_configuration:
-                self._add_missing(file, OPERATOR)  # a server can load only a file of accounts again
+        if (own := self.server_file) is not None:
+            if not own.is_configuration:
+                self._add_missing(own, OPERATOR)  # a server can load only a file of accounts again
             elif sidecars <= server_limits.SHIPPED_SIDECARS:
-                file.lines = server_limits.with_shipped_limits(file.lines)
+                own.lines = server_limits.with_shipped_limits(own.lines)
 
     def _add_missing(self, file: AccountFile, account: str) -> None:
         if file.find(account):

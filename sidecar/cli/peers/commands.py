@@ -225,8 +225,9 @@ async def _complete(
             )
     if request.added:
         lines += [
-            "Then restart its sidecars one at a time. If the epoch has --config-sha256, first "
-            "permit the digest that `epochgate measure` prints for the new configuration.",
+            "Then restart its sidecars one at a time.",
+            "If the epoch has --config-sha256, editing the file of a running sidecar closes its "
+            "gate. Edit a copy, permit its digest (`epochgate measure`), and start with the copy.",
         ]
     return lines
 
