@@ -52,8 +52,8 @@ class _Task:
 class _PeerReads:
     """The state of all lanes of one peer."""
 
-    def __init__(self, peer: PeerId, domain: str, services: frozenset[str]) -> None:
-        self.pods, self.hash = PodReads(domain, services), HashReads(domain)
+    def __init__(self, peer: PeerId, domain: str, pods: PodReads) -> None:
+        self.pods, self.hash = pods, HashReads(domain)
         self.heads = HeadCleanup(domain)
         self.offers: list[Offer] = []
         self.junk_at: BootNs | None = None
@@ -74,6 +74,7 @@ class FleetReader:
         fleet: Takes what was read.
         time_ms: Time after which a read sends no further batch.
         services: The services whose pods are read, or none for all. The hash is always read.
+        only_reports: Whether to save the work for nonces and junk, which only an authority needs.
 
     Attributes:
         failures: Peer -> why its known instances could not be read in the last read.
@@ -82,8 +83,10 @@ class FleetReader:
     """
 
     def __init__(
-        self, domain: str, fleet: Fleet, time_ms: int, services: frozenset[str] = frozenset()
-    ) -> None:
+        self, domain: str, fleet: Fleet, time_ms: int, services: frozenset[str] = frozenset(),
+        *, only_reports: bool = False,
+    ) -> None:  # fmt: skip
+        self._only_reports = only_reports
         self._domain, self._fleet, self._services = domain, fleet, services
         self._time_ns = time_ms * NS_PER_MS
         self._peers: dict[PeerId, _PeerReads] = {}
@@ -144,7 +147,8 @@ class FleetReader:
         """
         for peer in peers:
             if peer not in self._peers:
-                self._peers[peer] = _PeerReads(peer, self._domain, self._services)
+                pods = PodReads(self._domain, self._services, only_reports=self._only_reports)
+                self._peers[peer] = _PeerReads(peer, self._domain, pods)
         self._asked = {peer: self._peers[peer] for peer in peers}
         self._began, self.failures = now.boot, {}
         self._reads += 1

@@ -69,6 +69,7 @@ class PodReads:
     Args:
         domain: Domain of the fleet.
         services: The services to read, or none for all of them.
+        only_reports: See `FleetReader`.
 
     Attributes:
         known: The known pods by the key of their instance, oldest first.
@@ -78,8 +79,8 @@ class PodReads:
         junk: Number of invalid keys and reports that this read has seen.
     """
 
-    def __init__(self, domain: str, services: frozenset[str]) -> None:
-        self._domain, self._services = domain, services
+    def __init__(self, domain: str, services: frozenset[str], *, only_reports: bool) -> None:
+        self._domain, self._services, self._only_reports = domain, services, only_reports
         self.known: dict[KeyId, KnownPod] = {}
         self._holders: dict[PodKeys, KnownPod] = {}
         self._postponed: dict[PodKeys, int] = {}  # name -> the read in which it was tried
@@ -105,7 +106,8 @@ class PodReads:
         """Read the nonce entries of all known pods, and as many reports as can be verified."""
         while True:
             if self.known:
-                pods, due = list(self.known.values()), self._due_reports()
+                pods = [] if self._only_reports else list(self.known.values())
+                due = self._due_reports()
                 commands = [_get_entry(pod.keys) for pod in pods]
                 replies = yield Batch([*commands, *(_get_report(pod.keys) for pod in due)])
                 for pod, reply in zip(pods, replies or (), strict=False):
@@ -118,10 +120,9 @@ class PodReads:
 
     def search(self) -> Steps:
         """Look for new names, pass after pass, and read their reports."""
-        prefix = pod_keys.prefix(self._domain)
-        if len(self._services) == 1:  # then the peer does not even send the names of others
-            prefix = pod_keys.service_prefix(self._domain, *self._services)
-        pattern, cursor, began, count = f"{prefix}*", b"0", self._began, SCAN_COUNT
+        start = pod_keys.prefix(self._domain) + _match_services(self._services)
+        pattern = f"{start}*:{Kind.REPORT.value}" if self._only_reports else f"{start}*"
+        cursor, began, count = b"0", self._began, SCAN_COUNT
         while True:
             began = self._began if cursor == b"0" else began
             scan = ("SCAN", cursor, "MATCH", pattern, "COUNT", str(count))
@@ -273,6 +274,12 @@ class PodReads:
 
 def _repeats_nonce(entry: NonceEntry | None, report: Report) -> bool:
     return entry is not None and report.body.nonce.startswith(entry.nonce.hex())
+
+
+def _match_services(services: Iterable[str]) -> str:
+    """Return a pattern for the start of these names, so that a peer sends few names of others."""
+    columns = zip(*(f"{service}:" for service in services), strict=False)
+    return "".join("[\\" + "\\".join(sorted(set(letters))) + "]" for letters in columns)
 
 
 def _get_entry(pod: PodKeys) -> WriteCommand:
