@@ -103,7 +103,6 @@ EXCESSES = {
     **_sizes(bounded_read.KUBERNETES, _CHECK, _INJECT),
     **_sizes(
         bounded_read.SIGNED, "trust show {}", "epoch show {} --trust trust.json",
-        "halts --trust {} --peer redis://127.0.0.1:1",
         "audit report log --governance log --trust {} -O report",
     ),
     **_sizes(bounded_read.SECRET, "trust sign trust.json --previous trust.json --key {}"),

@@ -7,7 +7,7 @@ from sidecar.audit_report.filing import stored
 from sidecar.audit_report.logs import remembered
 from sidecar.authority.instances import day_list
 from sidecar.bounded_read import Limit, show_size
-from sidecar.cli import proof
+from sidecar.cli import proof, status
 from sidecar.cli.options import log_files
 from sidecar.cli.policy.replay.access_log import source
 from sidecar.config import problem, yaml_document
@@ -21,6 +21,7 @@ from tests.paths import ROOT
 
 SIZES = {
     **{one.what: one.max_bytes for one in vars(bounded_read).values() if isinstance(one, Limit)},
+    "the answer of a status port": status.STATE.max_bytes,
     "a proof": proof.SAVED_MAX_BYTES,
     "a file of receipts or remembered checkpoints": remembered.FILE_MAX_BYTES,
     "the list of the instances of one day": day_list.FILE_MAX_BYTES,
