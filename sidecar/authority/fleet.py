@@ -68,7 +68,9 @@ class FleetReader:
     ) -> None:  # fmt: skip
         self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, VERIFIED_MAX * len(peers))
         self.failures: dict[str, str] = {}
-        self.core = fleet_reader.FleetReader(domain, self.fleet, time_ms, frozenset(services))
+        self.core = fleet_reader.FleetReader(
+            domain, self.fleet, time_ms, frozenset(services), only_reports=True
+        )
         self._peers, self._services = peers, services
         self._domain, self._issuers = domain, tuple(issuers)
         # A pod that is left out is looked at only in some reads, so the fleet may forget it.

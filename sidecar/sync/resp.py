@@ -33,6 +33,8 @@ READ_BYTES = 64 * 1024
 GREETING_BYTES = 1024  # limit for the replies to AUTH and SELECT
 
 _LENGTH: Final = re.compile(rb"-1|0|[1-9][0-9]{0,9}")
+_BULK_HEAD: Final = re.compile(rb"\$(0|[1-9][0-9]{0,9})\r\n")
+_OK: Final = b"+OK\r\n"
 _INTEGER: Final = re.compile(rb"-?[0-9]{1,19}")
 
 Scalar = bytes | str | int | None
@@ -135,18 +137,15 @@ class ReplyReader:
         return [*elements, LeftOut(left_out)] if left_out else elements
 
     def _parse_any(self, value_max_bytes: int) -> Scalar | Refusal | TooLong | _Array | _More:
-        buffer, start = self._buffer, self._position
-        end = buffer.find(b"\r\n", start)
-        if 0 <= end - start <= LINE_MAX_BYTES:
-            if buffer.startswith(b"$", start):
-                length = _length(bytes(buffer[start + 1 : end]))
-                if length <= min(value_max_bytes, self._bytes_left):
-                    return self._parse_bulk(length, end + 2)
-                self._position = end + 2
-                return TooLong(length)
-            if buffer.startswith(b"+OK\r\n", start):  # a write is confirmed even in a full batch
-                self._position = end + 2
-                return "OK"
+        if bulk := _BULK_HEAD.match(self._buffer, self._position):
+            length = int(bulk[1])
+            if length <= value_max_bytes and length <= self._bytes_left:
+                return self._parse_bulk(length, bulk.end())
+            self._position = bulk.end()
+            return TooLong(length)
+        if self._buffer.startswith(_OK, self._position):  # a full batch still confirms a write
+            self._position += len(_OK)
+            return "OK"
         try:
             return self._parse()
         except ErrorReplyError as error:

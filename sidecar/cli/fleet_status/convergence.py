@@ -99,7 +99,9 @@ def watch_fleet(
             instances.
     """
     live, display = make_display(output)
-    only = services or epoch.predicate.scope.services
+    # A listed key of another service would count as missing if its report were not read.
+    scope = epoch.predicate.scope
+    only = () if scope.instances else services or scope.services
 
     async def job(peers: Sequence[Peer]) -> tuple[FleetView, Sequence[Instance]]:
         fleet = LiveFleet(peers, target.trust.domain, only=only)

@@ -17,7 +17,7 @@ from sidecar.core.issuer import fleet as core_fleet
 from sidecar.core.issuer.reading import fleet_reader, pod_reads
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Mark, Role
-from sidecar.core.peers import redis_keys
+from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.sync.redis_client import Peer
 from tests import builders
@@ -123,6 +123,16 @@ def test_surplus_fails_only_the_commands_that_ask_for_its_service(fleet, monkeyp
     assert "cannot look at all sidecars" not in fleet.run(*drill, "--service", "chat").stderr
 
 
+def test_a_peer_does_not_send_the_names_of_services_that_were_not_selected(fleet, monkeypatch):
+    names = store(fleet.servers[0], [1], "a-b.c") + store(fleet.servers[0], [2], "chat")
+    store(fleet.servers[0], [3], "evil")
+    parsed, parse = [], pod_keys.parse_key
+    monkeypatch.setattr(pod_keys, "parse_key", lambda *at: parsed.append(at[1]) or parse(*at))
+    result = wait(fleet, "--service", "chat", "--service", "a-b.c", "-o", "json")
+    assert json.loads(result.stdout)["reached"] == names
+    assert {key.split(b":")[3] for key in parsed} == {b"a-b.c", b"chat"}
+
+
 @pytest.mark.parametrize(("scope", "status"), [((), TIMED_OUT), (("--service", "chat"), 0)])
 def test_a_watch_fails_only_for_surplus_in_its_scope(fleet, monkeypatch, scope, status):
     monkeypatch.setattr(core_fleet, "INSTANCES_MAX", 4)
@@ -131,6 +141,17 @@ def test_a_watch_fails_only_for_surplus_in_its_scope(fleet, monkeypatch, scope, 
     result = issue(fleet, "--force", "--watch", "--timeout", "1ms", "--compare-for", "1ms", *scope)
     assert result.exit_code == status, result.output
     assert result.stderr.count("warning: this command does not see all sidecars") == 1
+
+
+def test_listed_instances_decide_alone_also_if_a_service_is_selected(fleet, monkeypatch):
+    monkeypatch.setattr(core_fleet, "INSTANCES_MAX", 4)
+    for number, service in enumerate(("chat", "embed", *["evil"] * 6)):
+        store(fleet.servers[0], [number], service)
+    listed = [part for n in (0, 1) for part in ("--instance", builders.instance_key(n).key_id)]
+    watch = "--watch", "--timeout", "1ms", "--compare-for", "1ms"
+    result = issue(fleet, "--force", *watch, *listed, "--service", "chat")
+    assert result.exit_code == 0, result.output
+    assert wait(fleet).stdout == "epoch 13: 2 of 2\n"
 
 
 async def test_surplus_is_remembered_between_slow_reads(fleet, monkeypatch):
