@@ -249,6 +249,15 @@ def test_a_hostile_pod_and_a_lying_peer_cause_no_denial(*, hostile_neighbour: bo
     assert outcome.promised > 30
 
 
+def test_a_pod_is_covered_again_when_the_copies_of_its_reports_stop() -> None:
+    """The pod's own name once had to wait for eight beats after it had lost against a copy."""
+    options = {**OWN_KEYS, "sidecars": 2, "hostile": "replay", "hostile_every_ms": 40,
+               "hostile_neighbour": True, "accomplice": True, "delay_ms": 10.0,
+               "faults_ms": 9000, "calm_ms": 100}  # fmt: skip
+    outcome = run(4, **{**CALM, **options})
+    assert outcome.violation is None, command.report(outcome)
+
+
 def test_an_account_that_permits_too_much_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(acl.Account, "permits", lambda *_: True)
     options = {**OWN_KEYS, "hostile": "junk", "hostile_every_ms": 100}
