@@ -28,10 +28,10 @@ PLANTED_IN_PODS = (
         (fleet_leaves.open_block, " if is_included else ()", ""),
     ], "N3", {**OWN_KEYS, "liars": 3, "lie": "cover", "attack_every_ms": 50}),
     Planted("first_name_stays", "A copy of an old report hides the pod that made it.", [
-        (PodReads._bind, " and not is_newer(report.body, first.report.body)", ""),
+        (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),
     ], "P3", REPLAY),
     Planted("first_name_stays_in_the_row", "The fleet shows the copy of an old report for ever.", [
-        (PodReads._bind, " and not is_newer(report.body, first.report.body)", ""),
+        (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),
     ], "P2", {**REPLAY, "freshness": "clock"}, 18),
     Planted("small_service_gets_no_place", "A full fleet takes no pod of another service.", [
         (Places.find_displaced, "if size > own + 1", "if False"),
