@@ -61,13 +61,15 @@ authorities:
   # Keys of AuthorityConfig that replace those of the chart, for example {log: {level: debug}}.
   config: {}
 
-# Gates log in with the Secret epochgate-redis-reader (key reader), and authorities with the Secret
-# epochgate-redis-writer (key writer).
+# Authorities log in with the Secret epochgate-redis-writer (key writer). A gate logs in with the account
+# of its service, which `epochgate cluster credentials` creates. Without one, it uses the shared account,
+# if the Secret epochgate-redis-reader has its password (key reader).
 peers:
   # Your own servers, such as rediss://redis-1.example.com:6379. Without any, the chart runs as many
   # peers as the trust document names. These are for a trial: one administrator can stop them all.
   urls: []
-  # The accounts on your own servers. With an empty name, the processes send only the password.
+  # The shared account and that of the authorities on your own servers.
+  # With an empty name, the processes send only the password.
   readerUser: reader
   writerUser: writer
   # false if your own servers ask for no password.

@@ -18,9 +18,9 @@ data:
         status: "0.0.0.0:17011"
       sync:
         peers:
-          - {id: peer-1, url: "redis://epochgate-peer-1:6379", username: reader, passwordFile: /etc/epochgate/redis/reader}
-          - {id: peer-2, url: "redis://epochgate-peer-2:6379", username: reader, passwordFile: /etc/epochgate/redis/reader}
-          - {id: peer-3, url: "redis://epochgate-peer-3:6379", username: reader, passwordFile: /etc/epochgate/redis/reader}
+          - {id: peer-1, url: "redis://epochgate-peer-1:6379", username: example/chat, passwordFile: /etc/epochgate/redis/password}
+          - {id: peer-2, url: "redis://epochgate-peer-2:6379", username: example/chat, passwordFile: /etc/epochgate/redis/password}
+          - {id: peer-3, url: "redis://epochgate-peer-3:6379", username: example/chat, passwordFile: /etc/epochgate/redis/password}
         quorum: 2
         ttl: 4s
         skew: 500ms

@@ -3,7 +3,8 @@
 # For production, use servers in different clusters, zones or accounts, run by different people.
 #
 # kustomization.yaml copies redis.conf and users.acl from deploy/redis into the ConfigMap
-# epochgate-peer.
+# epochgate-peer. When its pod starts, a peer gets an account for each password in the Secrets of its
+# volume `accounts`. The shared account exists only if the Secret epochgate-redis-reader does.
 ---
 apiVersion: v1
 kind: Service
@@ -41,7 +42,15 @@ spec:
           image: valkey/valkey:8.1
           command: [sh, -c]
           args:
-            - sh /etc/peer/render.sh example /etc/reader/reader /etc/writer/writer < /etc/peer/users.acl > /run/peer/users.acl
+            - |
+              shared=/etc/accounts/reader
+              test -f $shared || shared=-
+              set -- $shared /etc/accounts/writer
+              test ! -f /etc/accounts/viewer || set -- "$@" viewer=/etc/accounts/viewer
+              for file in /etc/accounts/*.password; do
+                test ! -f "$file" || set -- "$@" "service:$(basename "$file" .password)=$file"
+              done
+              sh /etc/peer/render.sh example "$@" < /etc/peer/users.acl > /run/peer/users.acl
           securityContext: &peer
             runAsUser: 999
             runAsGroup: 999
@@ -52,8 +61,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: config, mountPath: /etc/peer, readOnly: true}
-            - {name: reader, mountPath: /etc/reader, readOnly: true}
-            - {name: writer, mountPath: /etc/writer, readOnly: true}
+            - {name: accounts, mountPath: /etc/accounts, readOnly: true}
             - {name: run, mountPath: /run/peer}
       containers:
         - name: peer
@@ -75,10 +83,14 @@ spec:
       volumes:
         - name: config
           configMap: {name: epochgate-peer}
-        - name: reader
-          secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
-        - name: writer
-          secret: {secretName: epochgate-redis-writer, defaultMode: 0440}
+        - name: accounts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: epochgate-redis-writer}
+              - secret: {name: epochgate-redis-services}
+              - secret: {name: epochgate-redis-viewer, optional: true}
+              - secret: {name: epochgate-redis-reader, optional: true}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:
@@ -123,7 +135,15 @@ spec:
           image: valkey/valkey:8.1
           command: [sh, -c]
           args:
-            - sh /etc/peer/render.sh example /etc/reader/reader /etc/writer/writer < /etc/peer/users.acl > /run/peer/users.acl
+            - |
+              shared=/etc/accounts/reader
+              test -f $shared || shared=-
+              set -- $shared /etc/accounts/writer
+              test ! -f /etc/accounts/viewer || set -- "$@" viewer=/etc/accounts/viewer
+              for file in /etc/accounts/*.password; do
+                test ! -f "$file" || set -- "$@" "service:$(basename "$file" .password)=$file"
+              done
+              sh /etc/peer/render.sh example "$@" < /etc/peer/users.acl > /run/peer/users.acl
           securityContext: &peer
             runAsUser: 999
             runAsGroup: 999
@@ -134,8 +154,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: config, mountPath: /etc/peer, readOnly: true}
-            - {name: reader, mountPath: /etc/reader, readOnly: true}
-            - {name: writer, mountPath: /etc/writer, readOnly: true}
+            - {name: accounts, mountPath: /etc/accounts, readOnly: true}
             - {name: run, mountPath: /run/peer}
       containers:
         - name: peer
@@ -157,10 +176,14 @@ spec:
       volumes:
         - name: config
           configMap: {name: epochgate-peer}
-        - name: reader
-          secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
-        - name: writer
-          secret: {secretName: epochgate-redis-writer, defaultMode: 0440}
+        - name: accounts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: epochgate-redis-writer}
+              - secret: {name: epochgate-redis-services}
+              - secret: {name: epochgate-redis-viewer, optional: true}
+              - secret: {name: epochgate-redis-reader, optional: true}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:
@@ -205,7 +228,15 @@ spec:
           image: valkey/valkey:8.1
           command: [sh, -c]
           args:
-            - sh /etc/peer/render.sh example /etc/reader/reader /etc/writer/writer < /etc/peer/users.acl > /run/peer/users.acl
+            - |
+              shared=/etc/accounts/reader
+              test -f $shared || shared=-
+              set -- $shared /etc/accounts/writer
+              test ! -f /etc/accounts/viewer || set -- "$@" viewer=/etc/accounts/viewer
+              for file in /etc/accounts/*.password; do
+                test ! -f "$file" || set -- "$@" "service:$(basename "$file" .password)=$file"
+              done
+              sh /etc/peer/render.sh example "$@" < /etc/peer/users.acl > /run/peer/users.acl
           securityContext: &peer
             runAsUser: 999
             runAsGroup: 999
@@ -216,8 +247,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           volumeMounts:
             - {name: config, mountPath: /etc/peer, readOnly: true}
-            - {name: reader, mountPath: /etc/reader, readOnly: true}
-            - {name: writer, mountPath: /etc/writer, readOnly: true}
+            - {name: accounts, mountPath: /etc/accounts, readOnly: true}
             - {name: run, mountPath: /run/peer}
       containers:
         - name: peer
@@ -239,10 +269,14 @@ spec:
       volumes:
         - name: config
           configMap: {name: epochgate-peer}
-        - name: reader
-          secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
-        - name: writer
-          secret: {secretName: epochgate-redis-writer, defaultMode: 0440}
+        - name: accounts
+          projected:
+            defaultMode: 0440
+            sources:
+              - secret: {name: epochgate-redis-writer}
+              - secret: {name: epochgate-redis-services}
+              - secret: {name: epochgate-redis-viewer, optional: true}
+              - secret: {name: epochgate-redis-reader, optional: true}
         - name: run
           emptyDir: {medium: Memory, sizeLimit: 1Mi}
   volumeClaimTemplates:

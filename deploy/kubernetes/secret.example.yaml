@@ -1,10 +1,10 @@
 # Examples of the Secrets, which kustomization.yaml does not apply. Create your own, for example:
-#   kubectl create secret generic epochgate-redis-reader --from-file=reader
-# Sidecars need the password of the reader, authorities that of the writer and their own keys.
+#   kubectl create secret generic epochgate-redis-services --from-file=chat.password
+# Sidecars need the password of their service, authorities that of the writer and their own keys.
 apiVersion: v1
 kind: Secret
-metadata: {name: epochgate-redis-reader}
-stringData: {reader: change-me}
+metadata: {name: epochgate-redis-services}
+stringData: {chat.password: change-me}
 ---
 apiVersion: v1
 kind: Secret

@@ -1,5 +1,6 @@
 # Two gates for the service `chat`, which Istio or a gateway asks over the network.
 #
+#     epochgate cluster credentials epochgate-system --service chat
 #     kubectl apply -f gate.yaml
 #
 # They run in the namespace of the Helm chart, and use its peers, trust document and log store.
@@ -22,9 +23,9 @@ data:
         status: "0.0.0.0:17011"
       sync:
         peers:
-          - {id: peer-1, url: "redis://epochgate-peer-1:6379", username: reader, passwordFile: /etc/epochgate/credentials/reader}
-          - {id: peer-2, url: "redis://epochgate-peer-2:6379", username: reader, passwordFile: /etc/epochgate/credentials/reader}
-          - {id: peer-3, url: "redis://epochgate-peer-3:6379", username: reader, passwordFile: /etc/epochgate/credentials/reader}
+          - {id: peer-1, url: "redis://epochgate-peer-1:6379"}
+          - {id: peer-2, url: "redis://epochgate-peer-2:6379"}
+          - {id: peer-3, url: "redis://epochgate-peer-3:6379"}
       audit:
         retention: 72h
         diskBudget: 8GiB
@@ -58,6 +59,9 @@ spec:
         - name: epochgate
           image: epochgate:0.3.0
           args: [sidecar, --config, /etc/epochgate/config/sidecar.yaml]
+          env:
+            # The gate logs in to the peers with the account of its service.
+            - {name: EPOCHGATE_POD_PASSWORD_FILE, value: /etc/epochgate/credentials/password}
           ports:
             - {name: grpc-authz, containerPort: 17002}
             - {name: gate-status, containerPort: 17011}
@@ -95,7 +99,7 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - secret: {name: epochgate-redis-reader}
+              - secret: {name: epochgate-accounts, items: [{key: chat, path: password}]}
               - secret: {name: epochgate-log-store}
         - name: state
           emptyDir: {sizeLimit: 10Gi}

@@ -30,7 +30,7 @@ from sidecar.config.roles import console
 from sidecar.config.roles.console import CONSOLE, ConsoleConfig
 from sidecar.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
 from sidecar.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
-from sidecar.config.sources import trust_defaults, variables
+from sidecar.config.sources import pod_account, trust_defaults, variables
 from sidecar.config.yaml_document import Items, Node, Scalar, Table
 
 _DEFAULT = "default"
@@ -127,7 +127,7 @@ class _ConfigReader:
     ) -> None:  # fmt: skip
         self.path = path
         self.folder = path.absolute().parent
-        self.files = files
+        self.files, self.environment = files, environment
         self.problems: list[Problem] = []
         self.origins: list[Setting] = []
         self.values: dict[str, Any] = {}
@@ -298,6 +298,8 @@ class _ConfigReader:
             return None
         try:
             made = value.MAKERS[field.unit](values)
+            if isinstance(made, PeerAddress):
+                made = pod_account.apply(made, self.values, self.environment, files=self.files)
             if self.files and isinstance(made, PeerAddress | Sink):
                 made = value.check_files(made)
         except ValueError as error:

@@ -13,7 +13,7 @@ from sidecar.injector.pod_shape import check_shape
 from sidecar.injector.template import Mode, Object, Template, fill
 
 _SERVICE_LABELS = (names.SERVICE_LABEL, "app.kubernetes.io/name", "app")
-_SERVICE = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
+SERVICE_PATTERN = r"[a-z0-9][a-z0-9._-]{0,62}"
 _DEFAULT_GRACE_S = 30
 _DELAY_MAX_S = 600
 _TIMEOUT_MAX_S = 3600
@@ -61,15 +61,20 @@ def inject(pod: Object, mode: Mode, template: Template) -> Object:
     return pod
 
 
+def service_of(pod: Object) -> str:
+    """Return the service that the labels of a pod name. It may be empty or not a valid name."""
+    labels = _metadata(pod, "labels")
+    return next((labels[key] or "" for key in _SERVICE_LABELS if key in labels), "")
+
+
 def placeholders(pod: Object, mode: Mode, template: Template) -> dict[str, str]:
     """Return the value of each placeholder, for a pod whose probes and hooks lead to the agent."""
     spec = pod["spec"]
     workloads = _workloads(spec, template)
     delay_s, grace_s = _drain_times(spec, template)
     tcp_ports = [port["containerPort"] for port in _ports(workloads) if _is_tcp(port)]
-    labels = _metadata(pod, "labels")
     return {
-        "service": next((labels[key] or "" for key in _SERVICE_LABELS if key in labels), ""),
+        "service": service_of(pod),
         "mode": mode,
         "inbound": template.modes[mode].inbound,
         "transparent": template.modes[mode].transparent,
@@ -90,7 +95,7 @@ def refusal_reason(pod: Object, mode: Mode, template: Template) -> str | None:
     ungated = [p for p in ports if not _is_tcp(p) and str(p["containerPort"]) not in excluded]
     reserved = [port for port in ports if port["containerPort"] in template.reserved_ports]
     checks = (
-        (not _SERVICE.fullmatch(values["service"]), messages.service),
+        (not re.fullmatch(SERVICE_PATTERN, values["service"]), messages.service),
         (spec.get("hostNetwork"), messages.host_network),
         (spec.get("shareProcessNamespace") or spec.get("hostPID"), messages.shared_processes),
         ((spec.get("os") or {}).get("name") == "windows", messages.windows),

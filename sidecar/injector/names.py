@@ -14,6 +14,12 @@ POD_SECURITY_LABEL: Final = "pod-security.kubernetes.io/enforce"
 SERVICE_LABEL: Final = f"{PREFIX}service"
 EXCLUDE_ANNOTATION: Final = f"{PREFIX}exclude-ports"
 
+# Secrets of a gated namespace.
+CREDENTIALS_SECRET: Final = "epochgate-credentials"  # noqa: S105, only its name
+ACCOUNTS_SECRET: Final = "epochgate-accounts"  # noqa: S105, with a key for each service
+GATE_SECRETS: Final = (CREDENTIALS_SECRET, ACCOUNTS_SECRET)
+SHARED_PASSWORD_KEY: Final = "reader"  # noqa: S105, in CREDENTIALS_SECRET
+
 SYSTEM_NAMESPACE: Final = "epochgate-system"  # of the Helm release, by default
 TEMPLATE_CONFIG_MAP: Final = "epochgate-pod-template"
 TEMPLATE_KEY: Final = "pod.yaml"

@@ -12,7 +12,7 @@ from sidecar.config import read
 from tests.paths import ROOT
 
 DEPLOY = ROOT / "deploy"
-PASSWORDS = {"reader": "reads-only", "writer": "writes"}
+PASSWORDS = {"password": "reads-only", "writer": "writes"}
 
 Manifest = dict[str, Any]
 
@@ -289,7 +289,7 @@ def test_the_example_of_a_sidecar_is_accepted(etc: Callable[[str], Path]) -> Non
     config = read.read_sidecar(etc(text), {}).config
     assert (str(config.proxy.inbound), config.status.port) == ("0.0.0.0:17001", 17011)
     assert (config.sync.quorum, config.sync.ttl_ms, len(config.sync.peers)) == (2, 4000, 3)
-    assert {(p.username, p.password) for p in config.sync.peers} == {("reader", "reads-only")}
+    assert {(p.username, p.password) for p in config.sync.peers} == {("example/chat", "reads-only")}
 
 
 def test_the_example_of_an_authority_is_accepted(etc: Callable[[str], Path]) -> None:

@@ -9,6 +9,9 @@ NAME = "epochgate"
 NAMESPACE = "epochgate-system"
 DOMAIN = "example"
 GATED = {"epochgate.io/gate": "required"}
+OPTIONAL_SECRETS = [
+    f"epochgate-{name}" for name in ("digest-key", "redis-reader", "redis-master", "peer-accounts")
+]
 POD_SECURITY = "pod-security.kubernetes.io/enforce"
 
 
@@ -19,7 +22,7 @@ class Release:
         self.cluster, self.folder = cluster, folder
         cluster.run("epochgate", "trust", "init", "--domain", DOMAIN, "--out", folder)
         self.trust = (folder / "trust.json").read_text()
-        self.passwords = {name: secrets.token_hex(16) for name in ("reader", "writer", "token")}
+        self.passwords = {name: secrets.token_hex(16) for name in ("writer", "token")}
         self.values = None  # of the installed release
         self._chart = None
         self.notes = ""
@@ -35,7 +38,6 @@ class Release:
             for number in (1, 2)
         }
         return authorities | {
-            "epochgate-redis-reader": {"reader": self.passwords["reader"]},
             "epochgate-redis-writer": {"writer": self.passwords["writer"]},
             "epochgate-log-store": {"token": self.passwords["token"]},
         }
@@ -67,7 +69,7 @@ class Release:
         if self.values is None:
             return
         self.cluster.helm("uninstall", NAME, "--namespace", NAMESPACE, "--ignore-not-found")
-        for name in (*self.secrets(), "epochgate-digest-key"):
+        for name in (*self.secrets(), *OPTIONAL_SECRETS):
             self.cluster.api.delete("Secret", name, NAMESPACE)
         self.cluster.wait_for_policies()
         self.values = None

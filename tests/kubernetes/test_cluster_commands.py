@@ -10,6 +10,8 @@ import pytest
 import yaml
 
 from sidecar.cli.output import console
+from sidecar.cli.scaffold import accounts
+from tests.kubernetes.end_to_end.workload import manifests
 from tests.kubernetes.release import NAME, NAMESPACE
 
 AUTHORITY_SECRET = "epochgate-authority-1"
@@ -54,7 +56,7 @@ def test_the_cluster_gets_only_the_keys_of_the_authorities(installed, cluster, a
         is_stored = base64.b64encode(file.read_bytes()).decode() in stored
         assert is_stored == file.parent.name.startswith("authority-"), file
     credentials = data(api, "epochgate-credentials", "shop")
-    assert credentials["reader"] == (folder / "passwords/reader").read_text()
+    assert credentials.keys() == {"log-store", "digest-key"}
     assert credentials["digest-key"] == (folder / "passwords/digest-key").read_text()
     context = yaml.safe_load((folder / ".epochgate/context.yaml").read_text())
     assert context["kubeContext"] == cluster.kubectl("config", "current-context").stdout.strip()
@@ -100,6 +102,36 @@ def test_one_command_gives_a_new_namespace_what_the_chart_gives(cluster, api):
     assert ours == charts != {}
 
 
+def test_a_namespace_gets_the_passwords_of_the_services_that_it_runs_and_permits(
+    installed, cluster, api
+):
+    name = cluster.namespace()
+    permitted = {"annotations": {"epochgate.io/services": "chat,search"}}
+    api.patch("Namespace", name, {"metadata": permitted})
+    for service in ("chat", "billing"):
+        api.create(manifests(service, [], 0)[0], name)
+    cluster.run("epochgate", "cluster", "credentials", name)
+    master = accounts.read_password(installed[0] / accounts.MASTER_FILE)
+    password = accounts.service_password(master, "prod", "chat")
+    assert data(api, "epochgate-accounts", name) == {"chat": password}
+    for_peers = "".join(data(api, "epochgate-peer-accounts").values())
+    assert "user prod/chat " in for_peers
+    assert password not in for_peers
+
+
+@pytest.mark.usefixtures("installed")
+def test_a_service_keeps_the_shared_account_while_a_peer_lacks_its_own(cluster, api):
+    name = cluster.namespace()
+    shared = {"metadata": {"name": "epochgate-redis-reader"}, "stringData": {"reader": "shared"}}
+    api.create({"kind": "Secret", **shared}, NAMESPACE)
+    try:
+        done = cluster.run("epochgate", "cluster", "credentials", name, "--service=chat")
+    finally:
+        api.delete("Secret", "epochgate-redis-reader", NAMESPACE)
+    assert "keep the shared account: chat" in done.stdout
+    assert api.get("Secret", "epochgate-accounts", name) is None
+
+
 @pytest.mark.usefixtures("installed")
 def test_a_namespace_that_keeps_clients_out_is_not_opened(cluster, api):
     name = cluster.namespace()
@@ -107,7 +139,7 @@ def test_a_namespace_that_keeps_clients_out_is_not_opened(cluster, api):
     api.create({"kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": closed}, name)
     assert "closed keeps out" in cluster.run("epochgate", "cluster", "credentials", name).stderr
     assert len(api.list("NetworkPolicy", name)) == 1
-    assert "reader" in data(api, "epochgate-credentials", name)
+    assert "log-store" in data(api, "epochgate-credentials", name)
 
 
 def test_credentials_say_where_the_chart_was_looked_for(cluster):

@@ -56,7 +56,7 @@ pods:
     The container {} mounts a volume of the gate, so it could read its keys or change its state. Remove the
     mount.
   secret: >-
-    Only the gate may read the Secret epochgate-credentials. Remove it from {}.
+    Only the gate may read the Secrets epochgate-credentials and epochgate-accounts. Remove them from {}.
   hostPath: >-
     The hostPath of the volume {} could give access to the gate or to the container runtime. Mount only the
     folder that the service needs, with a path without `..`.

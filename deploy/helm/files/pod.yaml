@@ -186,6 +186,8 @@ gate:
     - {name: EPOCHGATE_POD_PORTS, value: "{ports}"}
     - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
     - {name: EPOCHGATE_POD_ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
+    # If this file exists, the gate uses the account of its service, and not the shared one in sidecar.yaml.
+    - {name: EPOCHGATE_POD_PASSWORD_FILE, value: /etc/epochgate/account/password}
     - {name: EPOCHGATE_DRAIN__DELAY, value: "{drainDelay}"}
     - {name: EPOCHGATE_DRAIN__TIMEOUT, value: "{drainTimeout}"}
     - {name: POD_NAME, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: metadata.name}}}
@@ -218,6 +220,7 @@ gate:
   volumeMounts:
     - {name: epochgate-config, mountPath: /etc/epochgate/config, readOnly: true}
     - {name: epochgate-credentials, mountPath: /etc/epochgate/credentials, readOnly: true}
+    - {name: epochgate-accounts, mountPath: /etc/epochgate/account, readOnly: true}
     - {name: epochgate-state, mountPath: /var/lib/epochgate}
     - {name: epochgate-no-token, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
 
@@ -270,6 +273,12 @@ volumes:
   # Its files are readable for all users, because an fsGroup would also change the volumes of the service.
   - name: epochgate-credentials
     secret: {secretName: epochgate-credentials, optional: true}
+  # This Secret has a password for each service of the namespace. The pod gets only that of its own service.
+  - name: epochgate-accounts
+    secret:
+      secretName: epochgate-accounts
+      optional: true
+      items: [{key: "{service}", path: password}]
   - name: epochgate-state
     emptyDir: {sizeLimit: "{diskSize}"}
   - name: epochgate-no-token

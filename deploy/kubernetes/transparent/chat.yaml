@@ -130,7 +130,11 @@ spec:
         - name: trust
           configMap: {name: epochgate-trust}
         - name: redis
-          secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
+          secret:
+            secretName: epochgate-redis-services
+            defaultMode: 0440
+            # The pod gets only the password of its own service.
+            items: [{key: chat.password, path: password}]
         # For policies that record callers or tenants: see docs/personal-data.md.
         - name: digest-key
           secret: {secretName: epochgate-digest-key, defaultMode: 0440, optional: true}

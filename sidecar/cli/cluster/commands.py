@@ -6,12 +6,23 @@ from pathlib import Path
 import click
 
 from sidecar.cli import kubectl
-from sidecar.cli.cluster import first_epoch, release, rollout
+from sidecar.cli.cluster import (
+    first_epoch,
+    release,
+    rollout,
+    service_accounts,
+    services,
+    shared_account,
+    trial_peers,
+)
+from sidecar.cli.cluster.peer_logins import Peers
 from sidecar.cli.cluster.release import LOG_STORE_SECRET, NAMESPACE, READER_SECRET, Release
+from sidecar.cli.cluster.service_accounts import ServiceAccounts
 from sidecar.cli.context import defaults
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options.common_options import DURATION, FOLDER
+from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.scaffold.policies import POLICY_FILE, ROUTES_FILE
@@ -26,10 +37,24 @@ Examples:
   epochgate cluster install prod
   epochgate cluster install prod --kube-context production --timeout 10m
 """
-CREDENTIALS_EXAMPLE = """\b
-Example:
+CREDENTIALS_EXAMPLES = """\b
+Examples:
   epochgate cluster credentials models
+  epochgate cluster credentials models --service search
 """
+DROP_SHARED_EXAMPLE = """\b
+Example:
+  epochgate cluster drop-shared
+"""
+
+_timeout_option = click.option(
+    "--timeout", "timeout_ms", type=DURATION, default="5m", show_default=True,
+    help="Maximum time to wait for a pod.",
+)  # fmt: skip
+_release_namespace_option = click.option(
+    "--release-namespace", default=NAMESPACE, show_default=True, metavar="NAME",
+    help="Namespace in which the chart is installed.",
+)  # fmt: skip
 
 
 @click.group(epilog=GROUP_EXAMPLES)
@@ -43,15 +68,14 @@ def cluster() -> None:
 @cluster.command(epilog=INSTALL_EXAMPLES)
 @click.argument("folder", type=FOLDER, default=".")
 @kubectl.kube_context_option
-@click.option("--timeout", "timeout_ms", type=DURATION, default="5m", show_default=True,
-              help="Maximum time to wait for a pod.")  # fmt: skip
+@_timeout_option
 def install(folder: Path, timeout_ms: int) -> None:
     """Install or upgrade the Helm chart with the files in FOLDER.
 
     FOLDER is a folder of `epochgate init --for helm`, by default the current one. The command
     creates the namespaces and Secrets that are missing, installs the chart with values.yaml, and
-    waits for its pods. If the peers have no epoch, it signs the first one. Root, epoch, halt and
-    resume keys stay on this machine.
+    waits for its pods. If the peers have no epoch, it signs the first one. Each service gets an
+    account on the peers. Root, epoch, halt and resume keys stay on this machine.
 
     Run the command again after you have changed values.yaml or upgraded Epochgate. It then replaces
     authorities and peers one at a time, so the gates stay open. It never signs a later epoch.
@@ -71,6 +95,9 @@ def install(folder: Path, timeout_ms: int) -> None:
         console.print_text(f"Created the namespaces {', '.join(created)}.")
     if created := chart.create_secrets():
         console.print_text(f"Created the Secrets {', '.join(created)}.")
+    wanted = services.for_release(chart.namespaces, chart.values.get("services") or {})
+    if chart.has_trial_peers:
+        _store_accounts(chart)
     chart.install()
     console.print_text(f"Installed the chart in the namespace {NAMESPACE}. Waiting for its pods.")
     if context.settings.kube_context is None:
@@ -88,7 +115,16 @@ def install(folder: Path, timeout_ms: int) -> None:
         )  # fmt: skip
         return
     pods.replace_outdated_pods()
+    if peers := Peers.of(_namespace_objects(NAMESPACE)):
+        ServiceAccounts(peers, pods).provide(wanted, chart.other_passwords())
     _print_next_steps(chart, had_epoch=had_epoch)
+
+
+def _store_accounts(chart: Release) -> None:
+    """Let new peers start with the account through which this command changes their accounts."""
+    master = service_accounts.find_master(NAMESPACE, may_create=True)
+    assert master is not None
+    trial_peers.store(NAMESPACE, chart.trust.domain, master, ())
 
 
 def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:
@@ -106,21 +142,7 @@ def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:
         )  # fmt: skip
 
 
-@cluster.command(epilog=CREDENTIALS_EXAMPLE)
-@click.argument("namespaces", metavar="NAMESPACE...", nargs=-1, required=True)
-@kubectl.kube_context_option
-@click.option("--release-namespace", default=NAMESPACE, show_default=True, metavar="NAME",
-              help="Namespace in which the chart is installed.")  # fmt: skip
-def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
-    """Create or renew what gated pods need in a namespace.
-
-    The command copies the peers' password, the token of the log store and the digest key into the
-    Secret epochgate-credentials, and creates the NetworkPolicies. It creates the digest key if the
-    cluster has none. Use it for a namespace that is not in the values of the chart, and after a
-    password has changed.
-
-    Exit status 69: kubectl has failed, or the chart is not installed.
-    """
+def _namespace_objects(release_namespace: str) -> Object:
     found = kubectl.find("configmap", "epochgate-namespace", release_namespace)
     if found is None:
         raise CliError(
@@ -128,7 +150,75 @@ def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
             "cluster install`, or name its namespace with --release-namespace",
             console.UNAVAILABLE,
         )
+    return found
+
+
+@cluster.command(epilog=CREDENTIALS_EXAMPLES)
+@click.argument("namespaces", metavar="NAMESPACE...", nargs=-1, required=True)
+@click.option("--service", "named", multiple=True, metavar="NAME",
+              help="Service that needs an account. Repeat the option for several services.  "
+                   "[default: the services of the workloads in the namespace]")  # fmt: skip
+@kubectl.kube_context_option
+@_release_namespace_option
+@_timeout_option
+def credentials(
+    namespaces: tuple[str, ...], named: tuple[str, ...], release_namespace: str, timeout_ms: int
+) -> None:
+    """Create or renew what gated pods need in a namespace.
+
+    The command creates an account on the peers for each service, and writes its password to the
+    Secret epochgate-accounts. If the peers are your own servers, it prints the command that creates
+    the accounts there. It copies the token of the log store and the digest key into the Secret
+    epochgate-credentials, and creates the NetworkPolicies. It creates the digest key if the cluster
+    has none.
+
+    Use it for a new service, for a namespace that is not in the values of the chart, and after a
+    password has changed.
+
+    Exit status 69: kubectl has failed, or the chart is not installed.
+    """
+    if wrong := [name for name in named if not services.is_name(name)]:
+        raise CliError(
+            f"--service: {wrong[0]!r} is not the name of a service; use up to 63 lower-case "
+            "letters, digits, dots, hyphens and underscores",
+            console.USAGE,
+        )
+    found = _namespace_objects(release_namespace)
+    peers = Peers.of(found)
+    # Gates that were added to the release's namespace by hand read its other Secrets directly.
+    gated = [name for name in namespaces if name != release_namespace]
+    if not named and release_namespace in namespaces:
+        message = (
+            f"{release_namespace} is the namespace of the release; name a service with --service"
+        )
+        raise CliError(message, console.USAGE)
+    wanted = {
+        one.name: named or services.running_in(one)
+        for one in map(services.read_namespace, namespaces)
+    }
+    _copy_objects(found, gated, release_namespace)
+    if peers is not None:
+        ServiceAccounts(peers, rollout.Rollout(release_namespace, timeout_ms / 1000)).provide(
+            wanted
+        )
+        for name in (name for name, listed in wanted.items() if not listed):
+            console.print_text(
+                f"No service runs in {name} yet. Before you deploy one, run `epochgate cluster "
+                f"credentials {name} --service NAME`."
+            )
+    if commands := [f"  {line}" for name in gated for line in release.gate_commands(name)]:
+        console.print_text("To add the gate to its pods, run:", "", *commands)
+
+
+def _copy_objects(found: Object, namespaces: list[str], release_namespace: str) -> None:
     data = (kubectl.find("secret", READER_SECRET, release_namespace) or {}).get("data", {})
+    # As the chart does, refuse to copy the passwords that no pod may have.
+    if private := sorted(data.keys() & {"writer", "master", "viewer", "operator"}):
+        raise CliError(
+            f"the Secret {READER_SECRET} has the key {private[0]}, but every gated namespace gets "
+            "a copy of it; remove this key",
+            console.CONFIGURATION,
+        )
     store = (kubectl.find("secret", LOG_STORE_SECRET, release_namespace) or {}).get("data", {})
     data |= {"log-store": store["token"]} if "token" in store else {}
     data |= release.shared_digest_key(release_namespace)
@@ -150,8 +240,6 @@ def credentials(namespaces: tuple[str, ...], release_namespace: str) -> None:
         kubectl.apply(objects, manager="helm")
         names = ", ".join(f"{one['kind']} {one['metadata']['name']}" for one in objects)
         console.print_text(f"The namespace {namespace} has: {names}.")
-    commands = [line for name in namespaces for line in release.gate_commands(name)]
-    console.print_text("To add the gate to its pods, run:", "", *(f"  {one}" for one in commands))
 
 
 def _policies_that_would_be_opened(objects: list[Object], namespace: str) -> list[str]:
@@ -165,3 +253,42 @@ def _policies_that_would_be_opened(objects: list[Object], namespace: str) -> lis
         if "Ingress" in one["spec"]["policyTypes"]
         and one["metadata"].get("labels", {}).get("app.kubernetes.io/part-of") != "epochgate"
     ]
+
+
+@cluster.command("drop-shared", epilog=DROP_SHARED_EXAMPLE)
+@peer_options
+@click.option("--force", is_flag=True,
+              help="Remove the account even if it is in use. Its gates then close.")  # fmt: skip
+@kubectl.kube_context_option
+@_release_namespace_option
+@_timeout_option
+def drop_shared(
+    options: PeerOptions, release_namespace: str, timeout_ms: int, *, force: bool
+) -> None:
+    """End the account on the peers that all gates of an older installation share.
+
+    With the password of this account, one pod can harm all others. The command refuses while a gate
+    uses it, or a service has no account of its own. Otherwise it removes the password from the
+    Secrets of all namespaces, and the account from the peers of the chart. For your own peers, run
+    `epochgate peers accounts --drop-shared` afterwards.
+
+    Exit status 1: the account is in use. 69: kubectl or a peer has failed.
+    """
+    target = options.resolve()
+    peers = Peers.of(_namespace_objects(release_namespace))
+    if peers is None:
+        message = "the release has no accounts for services; run `epochgate cluster install`"
+        raise CliError(message, console.CONFIGURATION)
+    if peers.domain != target.trust.domain:
+        raise CliError(
+            f"the cluster runs the domain {peers.domain}, but the trust document belongs to "
+            f"{target.trust.domain}; name the right cluster with --kube-context",
+            console.CONFIGURATION,
+        )
+    namespaces = shared_account.namespaces_with_password()
+    if not force and (users := shared_account.find_users(target, namespaces)):
+        raise CliError(
+            f"the shared account is still needed, so nothing was changed. {' '.join(users)}"
+        )
+    pods = rollout.Rollout(release_namespace, timeout_ms / 1000)
+    shared_account.drop(peers, pods, target, namespaces)

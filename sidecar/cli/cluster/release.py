@@ -26,6 +26,7 @@ NAME = "epochgate"
 NAMESPACE = names.SYSTEM_NAMESPACE
 VALUES_FILE = "values.yaml"
 READER_SECRET, WRITER_SECRET = "epochgate-redis-reader", "epochgate-redis-writer"
+MASTER_SECRET, MASTER_KEY = "epochgate-redis-master", "master"
 LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
 DIGEST_SECRET, DIGEST_KEY = "epochgate-digest-key", "digest-key"
 _TOKEN_BYTES = 32
@@ -95,6 +96,16 @@ class Release:
         """The namespaces whose pods get a gate."""
         return list(self.values.get("namespaces") or ())
 
+    @property
+    def has_trial_peers(self) -> bool:
+        """Whether the chart runs the peers."""
+        return not (self.values.get("peers") or {}).get("urls")
+
+    def other_passwords(self) -> dict[str, str]:
+        """Return the password of the account `viewer` by its name, if the folder has one."""
+        file = self.folder / accounts.password_file(accounts.VIEWER)
+        return {accounts.VIEWER: accounts.read_password(file)} if file.exists() else {}
+
     def check_values(self) -> None:
         """Let Helm check the values, before anything in the cluster is changed."""
         self._helm("template")
@@ -140,12 +151,19 @@ class Release:
         An existing Secret stays as it is, because it may have a newer key than this folder.
         """
         listed = kubectl.run("get", "secrets", f"--namespace={NAMESPACE}", "--output=name").split()
-        files = {
-            READER_SECRET: {accounts.READER: accounts.password_file(accounts.READER)},
-            WRITER_SECRET: {accounts.WRITER: accounts.password_file(accounts.WRITER)},
+        files = {WRITER_SECRET: {accounts.WRITER: accounts.password_file(accounts.WRITER)}}
+        # The chart creates a missing digest key, and `service_accounts` a missing master secret.
+        optional = [
+            (DIGEST_SECRET, DIGEST_KEY, accounts.DIGEST_KEY_FILE),
+            (MASTER_SECRET, MASTER_KEY, accounts.MASTER_FILE),
+        ]
+        if not self.has_trial_peers:  # new peers of the chart get no shared account
+            optional.append(
+                (READER_SECRET, accounts.READER, accounts.password_file(accounts.READER))
+            )
+        files |= {
+            name: {key: file} for name, key, file in optional if (self.folder / file).exists()
         }
-        if (self.folder / accounts.DIGEST_KEY_FILE).exists():  # otherwise the chart creates a key
-            files[DIGEST_SECRET] = {DIGEST_KEY: accounts.DIGEST_KEY_FILE}
         count = (self.values.get("authorities") or {}).get("count", len(keys.AUTHORITIES))
         for number in range(1, count + 1):
             files[f"epochgate-authority-{number}"] = {

@@ -15,7 +15,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS
 
-PEER = "epochgate-peer"
+PEER, AUTHORITY = "epochgate-peer", "epochgate-authority"
 POLL_S = 0.5
 _NAME_LABEL = "app.kubernetes.io/name"
 
@@ -57,6 +57,12 @@ class Rollout:
         while outdated := [one.outdated_pod for one in self.wait() if one.outdated_pod]:
             self._delete(outdated[0])
 
+    def replace_peer(self, pod: str, why: str) -> None:
+        """Replace the pod of a peer when all peers are ready, and wait for the new pod."""
+        self.wait(PEER)
+        self._delete(pod, why)
+        self.wait(PEER)
+
     def wait(self, part: str | None = None) -> list[Workload]:
         """Wait until this part, or all, are ready; return all workloads.
 
@@ -68,7 +74,7 @@ class Rollout:
     def _wait_for(self, is_pending: Callable[[Workload], bool]) -> list[Workload]:
         deadline = clock.now().boot + self.timeout_s * 1000 * NS_PER_MS
         while True:
-            workloads = self._read()
+            workloads = self.read()
             waiting = [one for one in workloads if is_pending(one)]
             if not waiting or clock.now().boot >= deadline:
                 break
@@ -85,14 +91,15 @@ class Rollout:
             )
         return workloads
 
-    def _read(self) -> list[Workload]:
+    def read(self) -> list[Workload]:
+        """Return the workloads as they are now."""
         return _read_workloads(kubectl.list_objects(
             "statefulsets,deployments,pods", f"--namespace={self.namespace}",
             "--selector=app.kubernetes.io/part-of=epochgate",
         ))  # fmt: skip
 
-    def _delete(self, pod: str) -> None:
-        console.print_text(f"Replacing the pod {pod}, which runs with earlier values.")
+    def _delete(self, pod: str, why: str = "which runs with earlier values") -> None:
+        console.print_text(f"Replacing the pod {pod}, {why}.")
         kubectl.run("delete", "pod", f"--namespace={self.namespace}", pod, timeout_s=self.timeout_s)
 
 

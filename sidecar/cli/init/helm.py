@@ -55,7 +55,6 @@ def _values(plan: Plan) -> dict[str, Any]:
     if plan.peers:
         values["peers"] = {
             "urls": list(plan.peers),
-            "readerUser": accounts.username(plan.domain, accounts.READER),
             "writerUser": accounts.username(plan.domain, accounts.WRITER),
         }
     return values

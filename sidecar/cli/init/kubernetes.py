@@ -27,7 +27,8 @@ def platform(plan: Plan) -> Platform:
     if not plan.peers:
         files |= {f"kubernetes/config/{name}": _shipped(f"redis/{name}") for name in _PEER_FILES}
         files["kubernetes/config/users.acl"] = re.sub(
-            r"^user (?=reader|writer)", f"user {accounts.username(plan.domain, '')}",
+            f"^user (?={'|'.join(accounts.ACCOUNTS)})",
+            f"user {accounts.username(plan.domain, '')}",
             _shipped("redis/users.acl"), flags=re.MULTILINE,
         )  # fmt: skip
     kubectl, first = f"kubectl -n {_namespace(plan)}", plan.services[0]
@@ -86,6 +87,7 @@ def _manifests(plan: Plan) -> dict[str, str]:
     for name in plan.services:
         text = _documents("chat", "deployment", "service").replace("name: chat", f'name: "{name}"')
         text = text.replace("{name: epochgate-sidecar}", f"{{name: epochgate-sidecar-{name}}}")
+        text = text.replace("key: chat.password", f"key: {name}.password")
         manifests[f"service-{name}"] = text.replace('"8000"', f'"{plan.upstream.port}"')
     return {
         name: text.replace(f"image: {IMAGE}", f"image: {plan.image}")
@@ -96,11 +98,15 @@ def _manifests(plan: Plan) -> dict[str, str]:
 def _configuration(plan: Plan, role: Role) -> str:
     """Return the configuration for a pod: the names of the plan, and the paths of the manifests."""
     example = yaml.safe_load(_shipped(f"examples/{role.kind}.yaml"))["spec"]
-    account = accounts.READER if role.kind == "sidecar" else accounts.WRITER
-    peers = [
-        {**peer, "passwordFile": f"/etc/epochgate/redis/{account}"}
-        for peer in specs.peer_entries(plan.peers or _PEER_URLS, plan.domain, account)
-    ]
+    urls = plan.peers or _PEER_URLS
+    if role.kind == "sidecar":
+        file, entries = (
+            "password",
+            specs.service_peer_entries(urls, plan.domain, role.spec["service"]),
+        )
+    else:
+        file, entries = accounts.WRITER, specs.peer_entries(urls, plan.domain, accounts.WRITER)
+    peers = [{**peer, "passwordFile": f"/etc/epochgate/redis/{file}"} for peer in entries]
     spec = role.spec | {key: example[key] for key in ("trust", "state", "listen")}
     if role.kind == "sidecar":
         audit = {key: example["audit"][key] for key in ("retention", "diskBudget")}
@@ -119,10 +125,10 @@ def _kustomization(plan: Plan, resources: list[str]) -> str:
     maps += [generated(role.name, f"sidecar.yaml={role.file}") for role in plan.sidecars]
     if not plan.peers:
         maps.append(generated("peer", *(f"kubernetes/config/{name}" for name in _PEER_FILES)))
-    secrets = [
-        generated(f"redis-{account}", accounts.password_file(account))
-        for account in (accounts.READER, accounts.WRITER)
-    ]
+    # The master secret stays in the folder. Only peers in the cluster need the viewer's password.
+    users = [accounts.WRITER] if plan.peers else [accounts.WRITER, accounts.VIEWER]
+    secrets = [generated(f"redis-{user}", accounts.password_file(user)) for user in users]
+    secrets.append(generated("redis-services", *map(accounts.service_password_file, plan.services)))
     secrets.append(generated("digest-key", accounts.DIGEST_KEY_FILE))
     secrets += [
         generated(role.name, *(f"{kind}.json={file}" for kind, file in role.spec["keys"].items()))

@@ -155,6 +155,8 @@ ISTIO = first(ISTIO_INIT, ISTIO_PROXY)
 LOCALNET = "net.ipv4.conf.all.route_localnet"
 OWN_NAME = "metadata.name"
 SECRET = {"name": "epochgate-credentials"}
+ACCOUNTS = "epochgate-accounts"
+OTHER_PASSWORD = {"key": "embed", "path": "password"}
 NOT_MESH = "capability NET_ADMIN of the container istio-init"
 EXCLUDE = "epochgate.io/exclude-ports"
 GATE_VARIABLES = "the variables of the container epochgate."
@@ -248,6 +250,13 @@ ALTERED = {
         "the volume epochgate-credentials",
         volume("epochgate-credentials", secret={"secretName": "a"}),
     ),
+    "password of another service": case(
+        "the volume epochgate-accounts",
+        volume(ACCOUNTS, secret={"secretName": ACCOUNTS, "items": [OTHER_PASSWORD]}),
+    ),
+    "all passwords": case(
+        "the volume epochgate-accounts", volume(ACCOUNTS, secret={"secretName": ACCOUNTS})
+    ),
     "shared state": case(
         "the volume epochgate-state",
         volume("epochgate-state", persistentVolumeClaim={"claimName": "a"}),
@@ -316,6 +325,12 @@ WAYS_AROUND = {
     ),
     "secret as a volume": case(
         "from the volume a", volume("a", secret={"secretName": SECRET["name"]})
+    ),
+    "passwords in a volume": case(
+        "from the volume a", volume("a", secret={"secretName": ACCOUNTS})
+    ),
+    "passwords as variables": case(
+        "from the container model", put("model", envFrom=[{"secretRef": {"name": ACCOUNTS}}])
     ),
     "secret in a projection": case(
         "from the volume a", volume("a", projected={"sources": [{"secret": SECRET}]})

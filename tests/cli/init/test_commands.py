@@ -145,15 +145,29 @@ def test_each_pod_in_kubernetes_gets_the_files_that_it_names(run, tmp_path, peer
         if one["kind"] in ("Deployment", "StatefulSet")
         for volume in one["spec"]["template"]["spec"]["volumes"]
         for kind in ("configMap", "secret")
-        if (source := volume.get(kind)) and source.get("secretName") != "epochgate-parent"
+        for part in volume.get("projected", {}).get("sources", [volume])
+        if (source := part.get(kind)) and source.get("secretName") != "epochgate-parent"
     }
-    assert used == set(generated)
+    assert used - {("secret", "epochgate-redis-reader")} == set(generated)
+    master = (tmp_path / "passwords/master").read_text()
+    assert [name for name, files in generated.items() if master in files.values()] == []
+    (embed,) = (
+        one for one in objects if (one["kind"], one["metadata"]["name"]) == ("Deployment", "embed")
+    )
+    (own,) = (
+        v["secret"] for v in embed["spec"]["template"]["spec"]["volumes"] if v["name"] == "redis"
+    )
+    assert own["items"] == [{"key": "embed.password", "path": "password"}]
+    assert "embed.password" in generated["secret", own["secretName"]]
+    assert (
+        "username: prod/embed" in generated["configMap", "epochgate-sidecar-embed"]["sidecar.yaml"]
+    )
     assert "image: epochgate" not in "".join(texts)
     assert "render.sh example" not in "".join(texts)
     first, second = (generated["secret", f"epochgate-authority-{n}"] for n in (1, 2))
     assert first["beat.json"] != second["beat.json"]
     assert "service: embed" in generated["configMap", "epochgate-sidecar-embed"]["sidecar.yaml"]
-    assert peers or "user prod-reader" in generated["configMap", "epochgate-peer"]["users.acl"]
+    assert peers or "user prod-writer" in generated["configMap", "epochgate-peer"]["users.acl"]
     for name in ("sidecar.yaml", "kubernetes/config/authority.yaml"):
         assert run(f"config check --offline {name} --trust trust.json").exit_code == 0
 

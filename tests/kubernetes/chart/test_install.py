@@ -12,6 +12,7 @@ from tests.kubernetes.chart import monitoring_kinds
 from tests.kubernetes.release import CHART, NAME, NAMESPACE, POD_SECURITY
 
 CREDENTIALS = "epochgate-credentials"
+SHARED = "epochgate-redis-reader"
 DIGEST_KEY = "epochgate-digest-key"
 
 
@@ -125,9 +126,10 @@ def test_a_trial_is_installed_and_upgraded(cluster, api, release, folder, make_t
         pod = {"kind": "Pod", "metadata": {"name": "pod"}, "spec": spec}
         assert api.refusal(pod, restricted) is None
 
+    api.create(own | {"metadata": {"name": SHARED}, "stringData": {"reader": "shared"}}, NAMESPACE)
     notes = upgrade(cluster, values | {"image": {"tag": "next"}}).stdout
     assert content(api.get("Secret", CREDENTIALS, models)) == {
-        "reader": (folder / "trust/reader").read_text(),
+        "reader": "shared",
         "log-store": (folder / "trust/token").read_text(),
         **content(api.get("Secret", DIGEST_KEY, NAMESPACE)),
     }

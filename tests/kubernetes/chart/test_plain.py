@@ -90,7 +90,7 @@ def test_kubectl_applies_it_and_pods_get_the_gate(cluster, api, release, trust_f
         cluster.run("sh", "-ec", block_of_the_page("secret generic"), cwd=folder)
         for template in Objects(text).pods().values():
             for volume in template["spec"]["volumes"]:
-                if "secret" in volume:
+                if "secret" in volume and not volume["secret"].get("optional"):
                     assert api.get("Secret", volume["secret"]["secretName"], NAMESPACE)
         cluster.wait_for_policies()
         pod = {

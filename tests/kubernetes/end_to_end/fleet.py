@@ -1,12 +1,16 @@
 """A cluster with one model, and what the first commands of docs/kubernetes.md make of it."""
 
 import re
+import socket
 
+from sidecar.cli.cluster import trial_peers
+from sidecar.cli.scaffold import accounts
 from tests.kubernetes.end_to_end.workload import Workload
 from tests.kubernetes.node.images import ROOT
 from tests.kubernetes.release import GATED, NAME, NAMESPACE, POD_SECURITY
 
 MODELS, RESTRICTED = "models", "restricted-models"
+MORE_SERVICES = " ".join(f"--service={name}" for name in ("chat", "greedy", "slow", "hooked"))
 LOOPBACK = ["--host=127.0.0.1"]
 
 
@@ -37,7 +41,7 @@ class Fleet:
         self.first_answer = self.chat.ask()
         self.cluster.namespace(GATED | {POD_SECURITY: "restricted"}, name=RESTRICTED)
         self.node.namespaces.add(RESTRICTED)
-        self.shell(f"epochgate cluster credentials {RESTRICTED}")
+        self.shell(f"epochgate cluster credentials {RESTRICTED} {MORE_SERVICES}")
         restricted = self.deploy(RESTRICTED, "chat", LOOPBACK, replicas=2)
         self.models = {"redirect": self.chat, "port": restricted}
 
@@ -50,6 +54,34 @@ class Fleet:
 
     def pods_of(self, part):
         return self.node.pods(NAMESPACE, {"app.kubernetes.io/name": f"epochgate-{part}"})
+
+    def ask_peers(self, user, password, *command):
+        """Return for each peer whether it accepts the login, and the command if there is one."""
+        lines = [("AUTH", user, password), command or ("PING",)]
+        text = "".join(" ".join(line) + "\r\n" for line in lines)
+        results = []
+        for pod in self.pods_of("peer"):
+            # The NetworkPolicy admits only gates, so the connection starts in the peer's own pod.
+            with pod.network.inside():
+                connection = socket.create_connection(("127.0.0.1", 6379), timeout=10)
+            with connection, connection.makefile("rb") as replies:
+                connection.sendall(text.encode())
+                results.append(all(replies.readline().startswith(b"+") for _ in lines))
+        return results
+
+    def add_shared_account(self, password):
+        """Give the peers and `models` the account that an older installation has."""
+        secret = {
+            "metadata": {"name": "epochgate-redis-reader"},
+            "stringData": {"reader": password},
+        }
+        self.api.create({"kind": "Secret", **secret}, NAMESPACE)
+        self.api.patch(
+            "Secret", "epochgate-credentials", {"stringData": {"reader": password}}, MODELS
+        )
+        master = accounts.read_password(self.deployment / accounts.MASTER_FILE)
+        rule = accounts.account_rule("prod", accounts.READER, password, accounts.READER)
+        assert self.ask_peers(*trial_peers.login(master), "ACL", "SETUSER", rule) == [True] * 3
 
     def scale(self, part, replicas):
         """Stop or start all StatefulSets of a part of the chart, such as `authority`."""

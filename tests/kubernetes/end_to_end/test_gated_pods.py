@@ -4,20 +4,26 @@ The chart has its default values. A request is lost unless its client gets the w
 status 200. It is ungated if it reaches a model without the headers of a gate.
 """
 
+import base64
 import json
+import re
 import sys
 from contextlib import ExitStack, closing
 
 import pytest
 import yaml
 
+from sidecar.audit.subjects import digest
+from sidecar.cli.scaffold import accounts
 from tests.kubernetes.end_to_end.fleet import LOOPBACK, MODELS, RESTRICTED, documented_commands
 from tests.kubernetes.end_to_end.load import Load, ask
 from tests.kubernetes.end_to_end.workload import PORT
+from tests.kubernetes.node.images import ROOT
 from tests.kubernetes.release import GATED
 
 # Longer than drain.delay, so the end of a pod has to wait for streams, too.
 STREAM_SECONDS = 7
+PUBLIC_FILES = {"sidecar.yaml", "trust.json", "ca.crt", "namespace", "token"}
 STORE = "/var/lib/epochgate/store"
 
 each_mode = pytest.mark.parametrize("mode", ["redirect", "port"])
@@ -77,6 +83,25 @@ def test_the_next_commands_of_the_page_show_halt_and_resume_the_fleet(fleet):
     finally:
         run(clear)
     fleet.node.until(all_answer(200), "the end of the halt")
+    page = (ROOT / "docs" / "governance-log.md").read_text()
+    run(re.search(r"`(epochgate governance export [^`]*\.svc:17012)`", page)[1])
+    logged = run("epochgate governance log --dir authority-1")
+    assert [kind for kind in ("epoch", "halt") if kind not in logged] == []
+    assert list((fleet.deployment / "authority-1" / "blobs").iterdir())
+
+
+def test_a_gate_has_only_the_password_of_its_own_service(fleet):
+    """The namespace of this pod also has the passwords of other services."""
+    pod = fleet.models["port"].wait()[0]
+    files = [
+        file for path, read_only in pod.volumes.values() if read_only for file in path.glob("[!.]*")
+    ]
+    master = accounts.read_password(fleet.deployment / accounts.MASTER_FILE)
+    assert {file.name for file in files} - PUBLIC_FILES == {"password", "log-store", "digest-key"}
+    (password,) = (file.read_text() for file in files if file.name == "password")
+    assert password == accounts.service_password(master, "prod", "chat")
+    assert fleet.ask_peers("prod/chat", password) == [True] * 3
+    assert fleet.ask_peers("prod/slow", password) == [False] * 3
 
 
 @pytest.fixture(scope="module")
@@ -131,6 +156,11 @@ def test_the_log_store_has_the_whole_audit_log_of_a_deleted_pod(fleet, restarts,
     assert json.loads(audit("verify", log["folder"], "--key", key))["tail_records"] == 0
     permits = audit("query", log["folder"], "--decision", "permit").splitlines()
     assert len(permits) == requests(pod) > 0
+    # All gates hash the names of callers with the key of the installation.
+    shared = accounts.read_password(fleet.deployment / accounts.DIGEST_KEY_FILE)
+    assert not (pod.volumes["epochgate-state"][0] / "digest.key").exists()
+    stored = store.execute("sh", "-c", f"cat {log['folder']}/*.jsonl").stdout
+    assert f'"{digest.KEY_ID_FIELD}":"{digest.key_id(bytes.fromhex(shared))}"' in stored
 
 
 def test_without_the_prestop_wait_the_end_of_a_pod_loses_requests(fleet):
@@ -176,6 +206,7 @@ def test_a_model_that_binds_all_addresses_never_gets_the_port_of_the_gate(fleet,
 
 
 def test_a_model_loads_and_passes_its_probes_while_no_authority_runs(fleet, deploy):
+    fleet.shell(f"epochgate cluster credentials {MODELS} --service slow")
     fleet.scale("authority", 0)
     try:
         slow = ["--load-seconds=1"]
@@ -193,6 +224,8 @@ def test_a_model_loads_and_passes_its_probes_while_no_authority_runs(fleet, depl
             assert (pod["model"].restarts, pod["model"].ready) == (0, True)
             assert not ask_pod(pod).complete
         assert [model.arrived() for model in models] == [{}, {}, {}]
+        command = f"epochgate cluster credentials {pods[2].namespace} --service no-credentials"
+        fleet.node.until(lambda: command in pods[2]["epochgate"].log, "the advice of the gate")
     finally:
         fleet.scale("authority", 1)
     for pod in (*pods[:2], *fleet.chat.running(), *fleet.models["port"].running()):
@@ -200,7 +233,13 @@ def test_a_model_loads_and_passes_its_probes_while_no_authority_runs(fleet, depl
 
 
 def test_an_upgrade_replaces_the_authorities_and_the_injector_without_a_denial(fleet, deploy):
-    """The webhook is what a cluster without MutatingAdmissionPolicy gets by default."""
+    """The webhook is what a cluster without MutatingAdmissionPolicy gets by default.
+
+    The service `older` uses the shared account. The upgrade gives it its own, and a peer that is
+    replaced afterwards has this account, but not the shared one.
+    """
+    fleet.add_shared_account("shared")
+    older = deploy(MODELS, "older")
     file = fleet.deployment / "values.yaml"
     values = yaml.safe_load(file.read_text())
     values["authorities"] = {"config": {"log": {"level": "debug"}}}
@@ -208,10 +247,29 @@ def test_an_upgrade_replaces_the_authorities_and_the_injector_without_a_denial(f
     file.write_text(yaml.safe_dump(values))
     old = fleet.pods_of("authority")
     fleet.chat.wait()
+    older.wait()
+    drop = f"cd {fleet.deployment} && epochgate cluster drop-shared"
     with Load(fleet.node.network, fleet.chat.address, stream_seconds=1) as load:
-        fleet.shell(f"epochgate cluster install {fleet.deployment}")
-        model = deploy(RESTRICTED, "hooked", LOOPBACK)
+        with Load(fleet.node.network, older.address, stream_seconds=1) as older_load:
+            fleet.shell(f"epochgate cluster install {fleet.deployment}")
+            model = deploy(RESTRICTED, "hooked", LOOPBACK)
+            refusal = fleet.cluster.run("sh", "-c", drop, check=False).stderr
+        assert "Gates of these services use it: older." in refusal
+        older.delete()
         model.wait()
+        # The last report of `older` would count for one more lease.
+        fleet.shell(f"{drop} --force && {drop}")
+        peer = fleet.pods_of("peer")[0]
+        fleet.api.delete("Pod", peer.name, peer.namespace)
+        fleet.node.until(peer.gone.is_set, "the end of the peer")
+        fleet.scale("peer", 1)
+    assert older_load.lost == []
+    assert fleet.ask_peers("reader", "shared") == [False] * 3
+    assert "reader" not in fleet.api.get("Secret", "epochgate-credentials", MODELS)["data"]
+    password = base64.b64decode(
+        fleet.api.get("Secret", "epochgate-accounts", MODELS)["data"]["older"]
+    )
+    assert fleet.ask_peers("prod/older", password.decode()) == [True] * 3
     assert [pod.gone.is_set() for pod in old] == [True, True]
     # On a fast machine, the leases would also outlast a short time without any authority.
     new = fleet.pods_of("authority")

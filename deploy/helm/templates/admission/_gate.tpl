@@ -67,7 +67,9 @@
     {{- range .pod.volumes }}
     object.spec.?volumes.orValue([]).exists(v, v.name == {{ toJson .name }} &&
     {{- if .downwardAPI }} dyn(v.?downwardAPI.?items.orValue([])) == {{ include "epochgate.cel" .downwardAPI.items }}
-    {{- else if .secret }} v.?secret.?secretName.orValue('') == {{ toJson .secret.secretName }} && !has(v.secret.items)
+    {{- else if .secret }} v.?secret.?secretName.orValue('') == {{ toJson .secret.secretName }} &&
+    {{- if .secret.items }} dyn(v.secret.?items.orValue([])) == {{ include "epochgate.cel" .secret.items }}
+    {{- else }} !has(v.secret.items){{ end }}
     {{- else if hasKey . "emptyDir" }} has(v.emptyDir)
     {{- else }}{{ fail (printf "files/pod.yaml: the validating policy cannot compare the volume %s" .name) }}
     {{- end }}) ? '' : 'the volume {{ .name }}',

@@ -85,7 +85,7 @@ mesh, and `reservedUsers`.
     variables.others.filter(c, c.?volumeMounts.orValue([]).exists(m, m.name in variables.gateVolumes)).map(c, c.name)
 {{- end }}
 
-{{- /* Whether the variables of the container `c` read the Secret of the gate. */}}
+{{- /* Whether the variables of the container `c` read a Secret of the gate. */}}
 {{- define "epochgate.admission.readsSecret" -}}
-(c.?env.orValue([]).exists(e, has(e.valueFrom) && e.valueFrom.?secretKeyRef.?name.orValue('') == 'epochgate-credentials') || c.?envFrom.orValue([]).exists(e, e.?secretRef.?name.orValue('') == 'epochgate-credentials'))
+(c.?env.orValue([]).exists(e, has(e.valueFrom) && e.valueFrom.?secretKeyRef.?name.orValue('') in ['epochgate-credentials', 'epochgate-accounts']) || c.?envFrom.orValue([]).exists(e, e.?secretRef.?name.orValue('') in ['epochgate-credentials', 'epochgate-accounts']))
 {{- end }}

@@ -75,9 +75,10 @@ variables:
   expression: >-
     (variables.initContainers + object.spec.containers).filter(c, {{ include "epochgate.admission.readsSecret" . }})
     .map(c, 'the container ' + c.name)
-    + object.spec.?volumes.orValue([]).filter(v, !(v.name in variables.gateVolumes) && 'epochgate-credentials' in
+    + object.spec.?volumes.orValue([]).filter(v, !(v.name in variables.gateVolumes) && sets.intersects(
+    ['epochgate-credentials', 'epochgate-accounts'],
     [v.?secret.?secretName.orValue(''), v.?csi.?nodePublishSecretRef.?name.orValue('')]
-    + v.?projected.?sources.orValue([]).map(s, s.?secret.?name.orValue(''))).map(v, 'the volume ' + v.name)
+    + v.?projected.?sources.orValue([]).map(s, s.?secret.?name.orValue('')))).map(v, 'the volume ' + v.name)
 - name: hostPathFaults
   expression: >-
     object.spec.?volumes.orValue([]).filter(v, has(v.hostPath) && (!v.hostPath.path.matches({{ toJson $rules.plainPath }})

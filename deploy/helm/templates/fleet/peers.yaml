@@ -54,12 +54,18 @@ spec:
           image: {{ quote $values.image }}
           command: [sh, -c]
           args:
-            - sh /etc/peer/render.sh {{ include "epochgate.domain" $ }} /etc/reader/reader /etc/writer/writer < /etc/peer/users.acl > /run/peer/users.acl
+            - |
+              set -e
+              shared=/etc/reader/reader
+              test -f $shared || shared=-
+              sh /etc/peer/render.sh {{ include "epochgate.domain" $ }} $shared /etc/writer/writer < /etc/peer/users.acl > /run/peer/users.acl
+              for file in /etc/accounts/*.acl; do test ! -f "$file" || cat "$file" >> /run/peer/users.acl; done
           securityContext: {{- include "epochgate.securityContext" 999 | nindent 12 }}
           resources: {{ toJson $values.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/peer, readOnly: true}
             - {name: reader, mountPath: /etc/reader, readOnly: true}
+            - {name: accounts, mountPath: /etc/accounts, readOnly: true}
             - {name: writer, mountPath: /etc/writer, readOnly: true}
             - {name: run, mountPath: /run/peer}
       containers:
@@ -80,12 +86,16 @@ spec:
       volumes:
         - name: config
           configMap: {name: epochgate-peer}
+        # The shared account exists only while this Secret has the key `reader`.
         - name: reader
-          secret: {secretName: epochgate-redis-reader, defaultMode: 0440}
+          secret: {secretName: epochgate-redis-reader, defaultMode: 0440, optional: true}
+        # `epochgate cluster credentials` writes this Secret. It has rules and digests, but no passwords.
+        - name: accounts
+          secret: {secretName: epochgate-peer-accounts, defaultMode: 0440, optional: true}
         - name: writer
           secret: {secretName: epochgate-redis-writer, defaultMode: 0440}
         - name: run
-          emptyDir: {medium: Memory, sizeLimit: 1Mi}
+          emptyDir: {medium: Memory, sizeLimit: 4Mi}
   {{- include "epochgate.dataVolume" $values.storage | nindent 2 }}
 {{- end }}
 {{- include "epochgate.disruptionBudget" (dict "root" . "name" "epochgate-peer" "count" $quorum.n "needed" (max $quorum.r $quorum.w)) }}

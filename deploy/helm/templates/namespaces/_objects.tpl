@@ -69,7 +69,16 @@ What exists in the cluster, as JSON. `helm template` and Argo CD cannot look, an
 {{- end }}
 {{- if include "epochgate.peersNeedSecret" . }}
   {{- $needed = append $needed "epochgate-redis-writer" }}
-  {{- $forGates = append $forGates "epochgate-redis-reader" }}
+  {{- $peers := .Values.peers }}
+  {{- $shared := lookup "v1" "Secret" .Release.Namespace "epochgate-redis-reader" }}
+  {{- /* Without certificates and without a shared account, gates need nothing from this Secret. */}}
+  {{- if or $shared.data $peers.tls.ca $peers.tls.clientCertificate (and (not $shared) (ne $peers.readerUser "reader")) }}
+    {{- $forGates = append $forGates "epochgate-redis-reader" }}
+  {{- end }}
+  {{- /* For the peers of the chart, `epochgate cluster credentials` creates the master secret. */}}
+  {{- if and $peers.urls $peers.password (eq $peers.readerUser "reader") (not (dig "data" "reader" "" $shared)) }}
+    {{- $needed = append $needed "epochgate-redis-master" }}
+  {{- end }}
 {{- end }}
 {{- if .Values.logStore.enabled }}
   {{- $forGates = append $forGates "epochgate-log-store" }}
@@ -83,13 +92,12 @@ What exists in the cluster, as JSON. `helm template` and Argo CD cannot look, an
     {{- $missing = append $missing $name }}
     {{- if has $name $forGates }}{{ $complete = false }}{{ end }}
   {{- else if eq $name "epochgate-redis-reader" }}
-    {{- if $data.writer }}
-      {{- fail (printf "the Secret %s has the key writer, but every gated namespace gets a copy of it. Remove this key" $name) }}
+    {{- range $key := list "writer" "master" "viewer" "operator" }}
+      {{- if hasKey $data $key }}
+        {{- fail (printf "the Secret %s has the key %s, but every gated namespace gets a copy of it. Remove this key" $name $key) }}
+      {{- end }}
     {{- end }}
     {{- $credentials = merge $credentials $data }}
-    {{- if and $.Values.peers.password (not $data.reader) }}
-      {{- fail (printf "the Secret %s in the namespace %s has no key reader. Store the password under this key" $name $.Release.Namespace) }}
-    {{- end }}
   {{- else if eq $name "epochgate-log-store" }}
     {{- $_ := set $credentials "log-store" (required (printf "the Secret %s in the namespace %s has no key token. Store the token under this key" $name $.Release.Namespace) $data.token) }}
   {{- end }}

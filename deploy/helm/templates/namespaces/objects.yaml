@@ -19,6 +19,14 @@ metadata:
   labels: {{- include "epochgate.labels" "epochgate" | nindent 4 }}
 data:
   objects.json: {{ dict "apiVersion" "v1" "kind" "List" "items" $items | toJson | quote }}
+  {{- if .Values.peers.password }}
+  # The peers on which each service needs an account.
+  peers.json: {{ dict
+    "domain" (include "epochgate.domain" .)
+    "isTrial" (empty .Values.peers.urls)
+    "peers" (include "epochgate.peers" (dict "root" . "user" "" "folder" "." "file" "reader") | fromJsonArray)
+    | toJson | quote }}
+  {{- end }}
 {{- /*
 All gates hash the names of callers with one key. Without a view of the cluster, the chart makes none,
 because each rendering would replace it. A gate without this key uses one of its own.
@@ -57,7 +65,10 @@ data:
 {{- if and $copy (ne (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $copy) $.Release.Name) }}
   {{- /* The user or a secret manager maintains this Secret. */}}
 {{- else if hasKey $cluster "credentials" }}
-  {{- $objects = append $objects (set (deepCopy $secret) "data" $cluster.credentials) }}
+  {{- $data := $cluster.credentials }}
+  {{- /* Only `epochgate cluster drop-shared` takes the shared password away from running gates. */}}
+  {{- if $.Values.peers.password }}{{ $data = merge (deepCopy $data) (pick ($copy.data | default dict) "reader") }}{{ end }}
+  {{- $objects = append $objects (set (deepCopy $secret) "data" $data) }}
 {{- else if $copy }}
   {{- /* While a source is missing, the copy stays as it is, so that new pods can still start. */}}
   {{- $objects = append $objects (set (deepCopy $secret) "data" ($copy.data | default dict)) }}

@@ -7,10 +7,9 @@ from collections.abc import Iterator
 
 from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.check.inventory import Document, Inventory, table_at, text_at
-from sidecar.cli.check.kubernetes import installation
-from sidecar.cli.check.kubernetes.cluster import CREDENTIALS
-from sidecar.cli.check.kubernetes.namespaces import DEBUG_LABEL, Namespaces
-from sidecar.injector import names
+from sidecar.cli.check.kubernetes import installation, workload
+from sidecar.cli.check.kubernetes.namespaces import DEBUG_LABEL, Namespace, Namespaces
+from sidecar.injector import injection, names, pod_shape
 
 _NAMESPACE_POLICY = "epochgate-namespaces"
 POLICIES = (
@@ -108,7 +107,7 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
                 f"Give the label the value {names.GATE_REQUIRED}, or remove it.",
             ))  # fmt: skip
         elif inventory.has_cluster and "secrets" not in inventory.unread_resources:
-            problems += _missing_credentials(inventory, name, needed)
+            problems += _missing_credentials(inventory, namespace, needed)
         if namespace.is_gated and namespace.labels.get(DEBUG_LABEL) == "true":
             problems.append(Finding(
                 "warning", f"in namespace {name}, port-forward and debug containers pass ungated",
@@ -123,18 +122,61 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
         yield Finding("warning", "no namespace requires the gate", advice)
 
 
-def _missing_credentials(inventory: Inventory, name: str, needed: set[str]) -> Iterator[Finding]:
-    secrets = [
-        s for s in installation.named(inventory, "Secret", CREDENTIALS) if s.namespace == name
-    ]
-    keys = {
-        key for secret in secrets for part in ("data", "stringData")
-        for key in table_at(secret.value, part)
-    }  # fmt: skip
-    if missing := list_names(needed - keys):
-        lack = f"{missing} in the Secret {CREDENTIALS}" if secrets else f"the Secret {CREDENTIALS}"
+def _keys(inventory: Inventory, secret: str, namespace: str) -> set[str]:
+    found = [s for s in installation.named(inventory, "Secret", secret) if s.namespace == namespace]
+    parts = (table_at(one.value, part) for one in found for part in ("data", "stringData"))
+    return {key for part in parts for key in part}
+
+
+def _missing_credentials(
+    inventory: Inventory, namespace: Namespace, needed: set[str]
+) -> Iterator[Finding]:
+    name, secret = namespace.name, names.CREDENTIALS_SECRET
+    keys = _keys(inventory, secret, name)
+    if missing := list_names(needed - keys - {names.SHARED_PASSWORD_KEY}):
+        lack = f"{missing} in the Secret {secret}" if keys else f"the Secret {secret}"
         yield Finding(
             "failed",
             f"namespace {name} lacks {lack}, so its gates cannot start",
             f"Run `epochgate cluster credentials {name}`.",
+        )
+    if names.SHARED_PASSWORD_KEY in needed:  # otherwise the peers ask for no password
+        yield from _missing_accounts(
+            inventory, namespace, has_shared=names.SHARED_PASSWORD_KEY in keys
+        )
+
+
+def _missing_accounts(
+    inventory: Inventory, namespace: Namespace, *, has_shared: bool
+) -> Iterator[Finding]:
+    name = namespace.name
+    pods = (one.pod for one in workload.find(inventory) if one.document.namespace == name)
+    # The check `workloads` reports pods that are not valid, and names that are not permitted.
+    found = {str(injection.service_of(pod)) for pod in pods if not pod_shape.check_shape(pod)}
+    services = sorted(
+        one
+        for one in found - _keys(inventory, names.ACCOUNTS_SECRET, name)
+        if re.fullmatch(injection.SERVICE_PATTERN, one) and namespace.permits_service(one)
+    )
+    command = (
+        f"epochgate cluster credentials {name}{''.join(f' --service {one}' for one in services)}"
+    )
+    if services and has_shared:
+        yield Finding(
+            "warning",
+            f"in namespace {name}, these services use the shared account: {list_names(services)}",
+            f"Run `{command}`, and restart their pods.",
+        )
+    elif services:
+        yield Finding(
+            "failed",
+            f"namespace {name} has no password for the peers for {list_names(services)}, so these "
+            "gates cannot start",
+            f"Run `{command}`.",
+        )
+    elif has_shared:
+        yield Finding(
+            "warning",
+            f"the pods in namespace {name} still get the password of the shared account",
+            "When all pods have been restarted, run `epochgate cluster drop-shared`.",
         )

@@ -9,8 +9,8 @@ from sidecar.cli.check.finding import Finding
 from sidecar.cli.check.inventory import Document, Inventory, table_at, tables_at
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.injector import names
 
-CREDENTIALS = "epochgate-credentials"
 _ADMISSION = "admissionregistration.k8s.io"
 RESOURCES = (
     "namespaces", "pods", "services", "configmaps", "replicationcontrollers", "deployments.apps",
@@ -40,15 +40,24 @@ def read_into(inventory: Inventory) -> None:
     groups = {group.get("name") for group in listed}
     optional = [kind for kind in OPTIONAL_RESOURCES if kind.partition(".")[2] in groups]
     objects = [*_list(RESOURCES, inventory), *_list(optional, inventory)]
-    for secret in _list(["secrets"], inventory, f"--field-selector=metadata.name={CREDENTIALS}"):
-        metadata = {key: table_at(secret, "metadata").get(key) for key in ("name", "namespace")}
-        keys = dict.fromkeys(table_at(secret, "data"), "")
-        objects.append({"kind": "Secret", "metadata": metadata, "data": keys})
+    for name in names.GATE_SECRETS:
+        if "secrets" not in inventory.unread_resources:
+            secrets = _list(["secrets"], inventory, f"--field-selector=metadata.name={name}")
+            objects += map(_without_values, secrets)
     for value in objects:
         document = Document("", value, is_live=True)
         inventory.add(replace(document, origin=document.title))
     inventory.has_cluster = True
     inventory.sources.append(Finding("ok", f"read {len(objects):,} objects of the cluster"))
+
+
+def _without_values(secret: kubectl.Object) -> kubectl.Object:
+    metadata = {key: table_at(secret, "metadata").get(key) for key in ("name", "namespace")}
+    return {
+        "kind": "Secret",
+        "metadata": metadata,
+        "data": dict.fromkeys(table_at(secret, "data"), ""),
+    }
 
 
 def _parse(text: str) -> object:

@@ -26,10 +26,12 @@ def differences(pod: Pod, injected: Pod, installation: Installation) -> Iterator
     for container in wanted:
         places = _container_differences(found[container["name"]], container, installation)
         yield from (f"{place} of the container {container['name']}" for place in places)
-    volumes = {volume["name"]: _source(volume) for volume in at(pod, "spec.volumes", ())}
-    for volume in installation.template.volumes:
-        if volumes.get(volume["name"]) != _source(volume):
-            yield f"the volume {volume['name']}"
+    volumes, own = (
+        {v["name"]: _source(v) for v in at(p, "spec.volumes", ())} for p in (pod, injected)
+    )
+    for name in installation.gate_volumes:
+        if volumes.get(name) != own[name]:
+            yield f"the volume {name}"
     guarded = {
         "annotation": admission_rules()["guardedAnnotations"],
         "label": installation.template.labels,

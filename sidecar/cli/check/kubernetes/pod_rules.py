@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import Any
 
 from sidecar.cli.check.kubernetes import gate_comparison
-from sidecar.cli.check.kubernetes.cluster import CREDENTIALS
 from sidecar.cli.check.kubernetes.installation import Installation, admission_rules
 from sidecar.cli.check.kubernetes.namespaces import Namespace
 from sidecar.cli.check.kubernetes.pod_fields import (
@@ -150,12 +149,14 @@ def _secret_readers(pod: Pod, installation: Installation) -> Iterator[str]:
 
     for container in containers(pod):
         secrets = named(container, "env", "valueFrom.secretKeyRef.name")
-        if CREDENTIALS in secrets + named(container, "envFrom", "secretRef.name"):
+        secrets += named(container, "envFrom", "secretRef.name")
+        if any(name in secrets for name in names.GATE_SECRETS):
             yield f"the container {container['name']}"
     for volume in at(pod, "spec.volumes", ()):
         secrets = [at(volume, "secret.secretName"), at(volume, "csi.nodePublishSecretRef.name")]
         secrets += named(volume, "projected.sources", "secret.name")
-        if CREDENTIALS in secrets and volume["name"] not in installation.gate_volumes:
+        is_ours = volume["name"] in installation.gate_volumes
+        if not is_ours and any(name in secrets for name in names.GATE_SECRETS):
             yield f"the volume {volume['name']}"
 
 
