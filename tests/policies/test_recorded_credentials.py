@@ -10,6 +10,7 @@ from sidecar.cli.epoch import preparation
 from sidecar.cli.manifests import loader
 from sidecar.core.rules import policy
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
+from sidecar.core.rules.expression.credential_flow import COMPUTED_NAME
 from sidecar.core.rules.routes import NO_ROUTES
 from tests import builders
 from tests.audit.journals import HEAD
@@ -97,7 +98,8 @@ def test_a_signed_policy_is_served_without_the_value_and_with_one_warning(tmp_pa
 )
 def test_an_annotation_cannot_copy_a_credential(tmp_path, expression):
     (problem,) = written.found(tmp_path / "p.yaml", text(expression=expression), loader.POLICY)
-    assert "spec.auditAnnotations[1]: copies" in problem
+    named = problem.partition("spec.auditAnnotations[1]: copies ")[2].partition(",")[0]
+    assert named in ("x-goog-api-key", COMPUTED_NAME)
     assert annotations(signed_earlier(tmp_path, expression=expression)) == {"tier": "gold"}
 
 
