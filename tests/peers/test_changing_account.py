@@ -32,7 +32,8 @@ def wait_for_leases(sidecar: Sidecar, *ways: str) -> None:
 
     def is_done() -> bool:
         state = read_state(sidecar)
-        if state["lease"] and tuple(peer.get("writes") for peer in state["peers"].values()) == ways:
+        shown = tuple(peer.get("writes") for _, peer in sorted(state["peers"].items()))
+        if state["lease"] and shown == ways:
             beats.add(json.dumps(state["lease"]["beat"]))
         return len(beats) >= BEATS
 
