@@ -11,7 +11,7 @@ x-peer: &peer
     - sh
     - -c
     - >-
-      sh /etc/peer/render.sh example /run/secrets/reader /run/secrets/writer
+      sh /etc/peer/render.sh example - /run/secrets/writer service:chat=/run/secrets/chat
       < /etc/peer/users.acl > /run/peer/users.acl
       && exec valkey-server /etc/peer/redis.conf --dir /data
   user: "999:999"
@@ -19,7 +19,7 @@ x-peer: &peer
   cap_drop: [ALL]
   security_opt: [no-new-privileges:true]
   tmpfs: ["/run/peer:uid=999,gid=999,mode=0700"]
-  secrets: [reader, writer]
+  secrets: [chat, writer]
   restart: unless-stopped
 
 services:
@@ -93,7 +93,7 @@ services:
     volumes:
       - ../examples/sidecar.yaml:/etc/epochgate/sidecar.yaml:ro
       - ./files/trust.json:/etc/epochgate/trust/trust.json:ro
-      - ./files/reader:/etc/epochgate/redis/reader:ro
+      - ./files/chat:/etc/epochgate/redis/password:ro
       - sidecar-state:/var/lib/epochgate
     depends_on: [upstream, epochgate-peer-1, epochgate-peer-2, epochgate-peer-3]
     restart: unless-stopped
@@ -141,7 +141,7 @@ services:
     restart: unless-stopped
 
 secrets:
-  reader: {file: ./files/reader}
+  chat: {file: ./files/chat}
   writer: {file: ./files/writer}
 
 volumes:
