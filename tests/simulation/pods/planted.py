@@ -30,9 +30,10 @@ PLANTED_IN_PODS = (
     Planted("first_name_stays", "A copy of an old report hides the pod that made it.", [
         (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),
     ], "P3", REPLAY),
-    Planted("first_name_stays_in_the_row", "The fleet shows the copy of an old report for ever.", [
-        (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),
-    ], "P2", {**REPLAY, "freshness": "clock"}, 18),
+    Planted("older_report_wins", "The copy of an old report stays in the row of a pod.", [
+        (Fleet._add, "is_newer(opened.body, previous.report.body)",
+         "is_newer(previous.report.body, opened.body)"),
+    ], "P2", {**REPLAY, "freshness": "clock"}),
     Planted("small_service_gets_no_place", "A full fleet takes no pod of another service.", [
         (Places.find_displaced, "if size > own + 1", "if False"),
     ], "P2", {
