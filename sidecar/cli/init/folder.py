@@ -21,8 +21,6 @@ def write(plan: Plan, platform: Platform) -> None:
     keys.create(root, plan.domain, len(plan.peer_urls))
     accounts.create_passwords(root)
     accounts.create_service_passwords(root, plan.domain, plan.services)
-    if not platform.runs_here:
-        accounts.create_passwords(root, [accounts.READER])
     accounts.create_digest_key(root)
     roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
     if platform.runs_here:
