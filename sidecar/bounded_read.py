@@ -8,11 +8,12 @@ of each format has its own, lower limit for the canonical form.
 """
 
 import errno
+import io
 import os
 import stat
 from dataclasses import dataclass
 from pathlib import Path
-from typing import IO
+from typing import IO, cast
 
 KIB = 1024
 MIB = 1024 * KIB
@@ -67,7 +68,7 @@ class Limit:
         return TooLargeError(errno.EFBIG, message, name)
 
 
-def open_regular(path: Path, buffering: int = -1) -> IO[bytes]:
+def open_regular(path: Path, buffering: int = -1) -> io.BufferedReader:
     """Open a file that was found in a folder, such as a segment of a log, for reading.
 
     Raises:
@@ -76,7 +77,7 @@ def open_regular(path: Path, buffering: int = -1) -> IO[bytes]:
     mode = path.stat().st_mode
     if not stat.S_ISREG(mode) and not stat.S_ISDIR(mode):
         raise OSError(errno.EINVAL, "is a pipe or a device, not a file; remove it", str(path))
-    return path.open("rb", buffering)
+    return cast("io.BufferedReader", path.open("rb", buffering))
 
 
 def show_size(size_bytes: int) -> str:

@@ -52,9 +52,9 @@ class Pod:
         """Return whether a peer proves that the beat covers the latest report and nonce."""
         if (index := self.index(peer)) is None:
             return False
-        number, said = fleet_leaves.block_number(index), made.body.fleet
-        blocks = self.world.peers[peer].hashes[redis_keys.leaves_key(DOMAIN, made.issuer)]
-        leaves = fleet_leaves.open_block(blocks[str(number)], number, said.size, said.root)
+        number, said = fleet_leaves.group_number(index), made.body.fleet
+        groups = self.world.peers[peer].hashes[redis_keys.leaves_key(DOMAIN, made.issuer)]
+        leaves = fleet_leaves.open_group(groups[str(number)], number, said.size, said.root)
         return fleet_leaves.leaf_hash(self.sha256, self.nonce) in leaves
 
 

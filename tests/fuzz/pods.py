@@ -21,7 +21,7 @@ POD = pod_keys.PodKeys(DOMAIN, builders.report_body().service, "a" * 32)
 ENTRY = fleet_leaves.encode_entry("ab" * 32, b"n" * fleet_leaves.NONCE_BYTES)
 LEAVES = [merkle.leaf_hash(bytes([number])) for number in range(20)]
 TREE = merkle.levels(LEAVES)
-BLOCKS = tuple(fleet_leaves.encode_block(TREE, number) for number in (0, 1))
+GROUPS = tuple(fleet_leaves.encode_group(TREE, number) for number in (0, 1))
 
 # An input of `check_reader` has one reply in each line. These words stand for special values.
 WORDS: dict[bytes, BatchReply] = {
@@ -58,10 +58,10 @@ def check_pod_key(data: bytes) -> None:
 
 
 def check_leaves(data: bytes) -> None:
-    """Check a block of leaves: only the genuine one opens, and only under its own number."""
-    for number in range(len(BLOCKS) + 1):
-        leaves = fleet_leaves.open_block(data, number, len(LEAVES), TREE[-1][0].hex())
-        assert bool(leaves) == (data in BLOCKS[number : number + 1])
+    """Check a group of leaves: only the genuine one opens, and only under its own number."""
+    for number in range(len(GROUPS) + 1):
+        leaves = fleet_leaves.open_group(data, number, len(LEAVES), TREE[-1][0].hex())
+        assert bool(leaves) == (data in GROUPS[number : number + 1])
 
 
 def check_reader(data: bytes) -> None:

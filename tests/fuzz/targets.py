@@ -220,7 +220,7 @@ TARGETS: dict[str, Target] = {
     "instances": Target(evidence.check_list, lambda: [evidence.list_seed()], JSON, 2048, 100),
     "export": Target(evidence.check_export, lambda: [evidence.export_seed()], JSON, 8192, 60),
     "pod-key": Target(pods.check_pod_key, lambda: list(POD_KEYS), (b":", b"log", b"0"), 256, 300),
-    "leaves": Target(pods.check_leaves, lambda: list(pods.BLOCKS), (bytes(32),), 1024, 200),
+    "leaves": Target(pods.check_leaves, lambda: list(pods.GROUPS), (bytes(32),), 1024, 200),
     "pod-reader": Target(
         pods.check_reader,
         lambda: list(pods.REPLIES),

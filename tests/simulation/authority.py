@@ -282,17 +282,17 @@ class SimulatedAuthority(Machine):
         self._later(SIGN_NS, lambda: self._feed(Signed(raw)))
 
     def _leaves(self, body: beat.BeatBody) -> list[str]:
-        """Return the names of the leaves of a beat, and record which block holds which."""
+        """Return the names of the leaves of a beat, and record which group holds which."""
         tree, truth = self._issuer.tree, self._truth
         assert tree is not None, "built with the beat"
         parts = [(one.report.sha256, tree.nonces.get(one.key_id, b"")) for one in tree.members]
         checkers.a5_the_root_covers_its_members(body, parts)
         leaves = [truth.nonce_leaf(sha256, nonce) if nonce else sha256 for sha256, nonce in parts]
-        for number, block in enumerate(tree.blocks()):
+        for number, group in enumerate(tree.groups()):
             indexes = [
-                at for at in range(len(tree.nonces)) if fleet_leaves.block_number(at) == number
+                at for at in range(len(tree.nonces)) if fleet_leaves.group_number(at) == number
             ]
-            truth.blocks[block] = (body.fleet.root, {at: leaves[at] for at in indexes})
+            truth.groups[group] = (body.fleet.root, {at: leaves[at] for at in indexes})
         return leaves
 
     def _misdated_ns(self, body: beat.BeatBody) -> int:

@@ -19,7 +19,7 @@ Found = Mapping[str, tuple[bytes, ...]]
 
 MEMORY = 12  # how far back a stale read reaches, in writes of a key
 TRUST = ":trust:"  # in the name of a trust document, which a liar that withholds one hides
-LEAVES = ":leaves:"  # in the name of a hash of leaf blocks, which a liar may replace as well
+LEAVES = ":leaves:"  # in the name of a hash of leaf groups, which a liar may replace as well
 PROOF = ":proof:"  # in the name of a hash of proofs, which a liar may replace by claims
 EXPIRING_MAX = 256  # keys with a lifetime that fit into the memory of a peer
 

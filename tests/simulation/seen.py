@@ -176,22 +176,22 @@ class Seen:
             if beat_sha256 in here and made is not None and made.process == self.process:
                 self.proved[beat_sha256] = made
         for key, values in found.items():
-            if values and values[0] in truth.blocks:
-                self._prove_by_block(truth, found, key, here)
+            if values and values[0] in truth.groups:
+                self._prove_by_group(truth, found, key, here)
 
-    def _prove_by_block(self, truth: Truth, found: Found, key: str, beats: set[str]) -> None:
-        root, leaves = truth.blocks[found[key][0]]
+    def _prove_by_group(self, truth: Truth, found: Found, key: str, beats: set[str]) -> None:
+        root, leaves = truth.groups[found[key][0]]
         for index, leaf in leaves.items():
             made = truth.leaves.get(leaf)
             if made is None or made.process != self.process:
                 continue
             for beat in (truth.beats[sha256].beat for sha256 in beats):
-                block = redis_keys.leaves_key(beat.body.domain, beat.issuer), str(index // 16)
+                group = redis_keys.leaves_key(beat.body.domain, beat.issuer), str(index // 16)
                 place = redis_keys.index_key(beat.body.domain, beat.issuer), made.instance
                 is_found = found.get(redis_keys.field_name(*place)) == (b"%d" % index,)
                 if (
                     is_found
-                    and key == redis_keys.field_name(*block)
+                    and key == redis_keys.field_name(*group)
                     and beat.body.fleet.root == root
                 ):
                     self.proved[beat.sha256] = made

@@ -82,7 +82,7 @@ class Truth:
         nonce_of: Digest of a report -> the start of its nonce, which its entry repeats.
         nonces: The start of a nonce -> who drew it when.
         leaves: A leaf under a fleet root -> the report or nonce that it proves to be older.
-        blocks: Bytes of a leaf block that an authority made -> its root, and its leaves by index.
+        groups: Bytes of a leaf group that an authority made -> its root, and its leaves by index.
         halts: Every order.
         pinned: The largest set of them that a beat named.
         stolen: Whether somebody else has signed with a beat key.
@@ -122,7 +122,7 @@ class Truth:
         self.nonce_of: dict[str, bytes] = {}
         self.nonces: dict[bytes, Made] = {}
         self.leaves: dict[str, Made] = {}
-        self.blocks: dict[bytes, tuple[str, dict[int, str]]] = {}
+        self.groups: dict[bytes, tuple[str, dict[int, str]]] = {}
         self.numbers: set[tuple[str, int]] = set()  # issuer and number of each beat of its own
         self.stolen = self.forked = False
         self.troubled_ns = -1

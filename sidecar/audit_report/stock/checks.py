@@ -159,7 +159,8 @@ class Audit:
 
     def check_lists(self) -> None:
         """Verify the lists of instances, and note the logs that must exist in the period."""
-        count, named = 0, {}  # file -> the digest that the next list has for it
+        count = 0
+        named: dict[Path, str] = {}  # file -> the digest that the next list has for it
         for file in sorted(FOLDER.glob("governance/*/instances/*.json"), reverse=True):
             with checking(file, is_relevant=self.touches_day(file.stem)):
                 one = Envelope(file)

@@ -40,7 +40,7 @@ def open_text(path: Path, place: str, piped: str) -> Iterator[IO[str]]:
             is_piped = path == STANDARD_INPUT
             raw = sys.stdin.buffer if is_piped else opened.enter_context(path.open("rb"))
             source = _CountedStream(raw)
-            saved = opened.enter_context(io.BufferedReader(source))
+            saved: io.BufferedReader = opened.enter_context(io.BufferedReader(source))
             content = _decompressed(saved, place, piped)
             # A plain file ends, and logrotate can leave any number of zeros in its first line.
             if content is not saved or is_piped or not path.is_file():

@@ -7,7 +7,7 @@ stand for billions of values.
 
 from collections.abc import Iterable
 from contextlib import suppress
-from typing import Any
+from typing import Any, cast
 
 import yaml
 
@@ -85,14 +85,19 @@ def _find_excess(events: Iterable[Any], values_max: int, characters_max: int) ->
             deepest = max(deepest, len(opened) + levels)
             if deepest <= DEPTH_MAX and values + characters > characters_max:
                 problem = "has aliases that expand to too large a document; write the values out"
-                return ExcessError(problem=problem, problem_mark=event.start_mark)
+                return _excess(problem, event)
         elif isinstance(event, yaml.DocumentStartEvent):
             characters, values = characters + values, 0
         if deepest > DEPTH_MAX:
-            return ExcessError(problem=TOO_DEEP, problem_mark=event.start_mark)
+            return _excess(TOO_DEEP, event)
         if values > values_max:
-            return ExcessError(problem=too_many(values_max), problem_mark=event.start_mark)
+            return _excess(too_many(values_max), event)
     return None
+
+
+def _excess(problem: str, event: yaml.Event) -> ExcessError:
+    # The marks of the C parser have another class, but the same fields.
+    return ExcessError(problem=problem, problem_mark=cast("yaml.Mark", event.start_mark))
 
 
 def too_many(values_max: int) -> str:

@@ -5,7 +5,7 @@ stored state and with earlier replies, and applies the freshness that the terms 
 and stores nothing.
 
 A peer is asked a second time in one round if it denied the write, or if the leaf of this sidecar
-has moved to another block. Only the orders of its first reply count then.
+has moved to another group. Only the orders of its first reply count then.
 """
 
 from collections.abc import Mapping

@@ -10,7 +10,7 @@ Rules:
 * The clocks are read before a report leaves the process.
 * Each report has a nonce entry with new random bytes. A round without a new report writes the same
   entry again, and its nonce still counts from when it was drawn.
-* A beat covers a report if a Merkle proof, or a block with a leaf of this sidecar, leads to the
+* A beat covers a report if a Merkle proof, or a group with a leaf of this sidecar, leads to the
   root in the signed beat. Both come from a peer and are used for nothing else.
 * The number of the report that an authority has acknowledged only grows. A lower one is a fault
   (EG502).
@@ -160,8 +160,8 @@ class Reporter:
         """
         instance = self._identity.instance
         proofs = ((redis_keys.proofs_key(self._domain, issuer), instance) for issuer in issuers)
-        blocks = self.leaves.fields(peer, issuers) if self.writer.has_used_pod_keys else ()
-        return (*proofs, *blocks)
+        groups = self.leaves.fields(peer, issuers) if self.writer.has_used_pod_keys else ()
+        return (*proofs, *groups)
 
     def take_keys_to_inspect(self, peer: PeerId) -> tuple[str, ...]:
         """Return the own report key, once, after a peer's beat had no leaf of this sidecar."""

@@ -7,7 +7,7 @@ Rules:
 * Outdated proofs are removed before the next read of the reports. If an ACL of the peer denies
   that, they remain, and neither the read nor the beat fails.
 * The first time, the whole hash is removed, because it may contain proofs of an earlier process.
-* Blocks are written for each beat. Of the index, a peer gets only the changes, if it still holds
+* Groups are written for each beat. Of the index, a peer gets only the changes, if it still holds
   the previous beat of this process. Otherwise it gets all of it, because it may have lost some.
 * The index of an earlier process is removed after the first beat. Before it, another process may
   be the signer, which would not notice the loss.
@@ -27,7 +27,7 @@ INDEX_BEATS = 4  # the whole index is written this often, in case a peer lost it
 
 
 class ReportProofs:
-    """Maintains the hashes with the proofs, leaf blocks and index of one authority.
+    """Maintains the hashes with the proofs, leaf groups and index of one authority.
 
     Args:
         domain: Domain of the fleet.
@@ -89,7 +89,7 @@ class ReportProofs:
         held: Mapping[PeerId, Beat | None],
         then: Sequence[WriteCommand],
     ) -> dict[PeerId, tuple[WriteCommand, ...]]:
-        """Return the commands that write the proofs, blocks and index of a beat to each peer.
+        """Return the commands that write the proofs, groups and index of a beat to each peer.
 
         Args:
             tree: The covered reports.
@@ -103,8 +103,8 @@ class ReportProofs:
         self._beats += 1
         previous = self._beat_sha256 if self._beats % INDEX_BEATS else None
         self._index, self._beat_sha256 = index, beat_sha256
-        blocks = {str(number): block for number, block in enumerate(tree.blocks())}
-        common = (*self.proof_commands(tree, beat_sha256), *_set_fields(self._leaves_key, blocks))
+        groups = {str(number): group for number, group in enumerate(tree.groups())}
+        common = (*self.proof_commands(tree, beat_sha256), *_set_fields(self._leaves_key, groups))
         whole, changed = self._index_commands(index), self._index_commands(changes)
         return {
             peer: (*(changed if own and own.sha256 == previous else whole), *common, *then)

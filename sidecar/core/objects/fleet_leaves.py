@@ -1,4 +1,4 @@
-"""Nonce entries, their leaves in the fleet tree, and the blocks that prove that a leaf is in it.
+"""Nonce entries, their leaves in the fleet tree, and the groups that prove that a leaf is in it.
 
 Rules:
 
@@ -6,7 +6,7 @@ Rules:
   root over the nonce did so after the sidecar drew it, no matter who passed it on.
 * The leaf also contains the digest of a verified report of the instance. Without it, a peer could
   copy the nonce of a halted instance into the entry of another one, and a beat would cover it.
-* A block holds up to 16 neighbouring leaves and the path above them, so one proof serves 16
+* A group holds up to 16 neighbouring leaves and the path above them, so one proof serves 16
   instances. It does not name its beat: it belongs to the beat whose root it leads to.
 
 Source: RFC 6962 section 2.1.
@@ -24,8 +24,8 @@ NONCE_BYTES = 16
 ENTRY_BYTES = HINT_BYTES + NONCE_BYTES
 
 HASH_BYTES = 32
-BLOCK_LEVELS = 4
-BLOCK_LEAVES = 1 << BLOCK_LEVELS
+GROUP_LEVELS = 4
+GROUP_LEAVES = 1 << GROUP_LEVELS
 
 _INDEX = re.compile(rb"0|[1-9][0-9]{0,8}")
 
@@ -75,43 +75,43 @@ def parse_index(raw: bytes) -> int | None:
     return int(raw) if _INDEX.fullmatch(raw) else None
 
 
-def block_number(index: int) -> int:
-    """Return the number of the block that holds a leaf. In decimal, it is a field of `leaves:K`."""
-    return index >> BLOCK_LEVELS
+def group_number(index: int) -> int:
+    """Return the number of the group that holds a leaf. In decimal, it is a field of `leaves:K`."""
+    return index >> GROUP_LEVELS
 
 
-def block_count(size: int) -> int:
-    """Return the number of blocks of a tree with so many leaves."""
-    return (size + BLOCK_LEAVES - 1) >> BLOCK_LEVELS
+def group_count(size: int) -> int:
+    """Return the number of groups of a tree with so many leaves."""
+    return (size + GROUP_LEAVES - 1) >> GROUP_LEVELS
 
 
-def encode_block(tree: Sequence[Sequence[bytes]], number: int) -> bytes:
-    """Return one block of a tree.
+def encode_group(tree: Sequence[Sequence[bytes]], number: int) -> bytes:
+    """Return one group of a tree.
 
     Args:
         tree: The result of `merkle.levels`.
-        number: Number of the block, below `block_count`.
+        number: Number of the group, below `group_count`.
     """
-    leaves = tree[0][number * BLOCK_LEAVES : (number + 1) * BLOCK_LEAVES]
-    return b"".join((*leaves, *merkle.audit_path(tree[BLOCK_LEVELS:], number)))
+    leaves = tree[0][number * GROUP_LEAVES : (number + 1) * GROUP_LEAVES]
+    return b"".join((*leaves, *merkle.audit_path(tree[GROUP_LEVELS:], number)))
 
 
-def open_block(raw: bytes, number: int, size: int, root: str) -> tuple[bytes, ...]:
-    """Return the hashes of the leaves in a block, or none if it is not that block of the tree.
+def open_group(raw: bytes, number: int, size: int, root: str) -> tuple[bytes, ...]:
+    """Return the hashes of the leaves in a group, or none if it is not that group of the tree.
 
     Args:
         raw: Untrusted bytes.
-        number: Number of the block.
+        number: Number of the group.
         size: Number of leaves, from a verified beat.
         root: Root of the tree, hex, from the same beat.
     """
-    blocks, count = block_count(size), min(BLOCK_LEAVES, size - number * BLOCK_LEAVES)
-    if not 0 <= number < blocks or len(raw) % HASH_BYTES:
+    groups, count = group_count(size), min(GROUP_LEAVES, size - number * GROUP_LEAVES)
+    if not 0 <= number < groups or len(raw) % HASH_BYTES:
         return ()
-    if not count <= len(raw) // HASH_BYTES <= count + blocks.bit_length():
+    if not count <= len(raw) // HASH_BYTES <= count + groups.bit_length():
         return ()
     hashes = [raw[at : at + HASH_BYTES] for at in range(0, len(raw), HASH_BYTES)]
     leaves, path = hashes[:count], hashes[count:]
     top = merkle.levels(leaves)[-1][0]
-    is_included = merkle.verify_inclusion(number, blocks, top, path, bytes.fromhex(root))
+    is_included = merkle.verify_inclusion(number, groups, top, path, bytes.fromhex(root))
     return tuple(leaves) if is_included else ()

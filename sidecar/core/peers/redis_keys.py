@@ -74,7 +74,7 @@ def proofs_key(domain: str, key_id: str) -> str:
 
 
 def leaves_key(domain: str, key_id: str) -> str:
-    """Hash: number of a block -> that block of the fleet tree in the newest beat of one key."""
+    """Hash: number of a group -> that group of the fleet tree in the newest beat of one key."""
     return f"{prefix(domain)}:leaves:{key_id[:KEY_ID_LETTERS]}"
 
 

@@ -1,4 +1,4 @@
-"""Nonce entries, their leaves, and blocks of leaves."""
+"""Nonce entries, their leaves, and groups of leaves."""
 
 import hashlib
 
@@ -36,19 +36,19 @@ def test_an_index_has_only_a_few_decimal_digits(raw: bytes) -> None:
 
 
 @pytest.mark.parametrize("size", [1, 2, 15, 16, 17, 32, 33, 49, 100, 257])
-def test_the_blocks_of_a_tree_hold_all_its_leaves(size: int) -> None:
+def test_the_groups_of_a_tree_hold_all_its_leaves(size: int) -> None:
     tree, found = make_tree(size), []
-    for number in range(fleet_leaves.block_count(size)):
-        raw = fleet_leaves.encode_block(tree, number)
-        found += fleet_leaves.open_block(raw, number, size, tree[-1][0].hex())
+    for number in range(fleet_leaves.group_count(size)):
+        raw = fleet_leaves.encode_group(tree, number)
+        found += fleet_leaves.open_group(raw, number, size, tree[-1][0].hex())
     assert found == tree[0]
 
 
-def test_a_changed_or_misplaced_block_has_no_leaves() -> None:
+def test_a_changed_or_misplaced_group_has_no_leaves() -> None:
     tree = make_tree(100)
-    root, raw = tree[-1][0].hex(), fleet_leaves.encode_block(tree, 2)
+    root, raw = tree[-1][0].hex(), fleet_leaves.encode_group(tree, 2)
     changed = [raw[:at] + bytes(32) + raw[at + 32 :] for at in range(0, len(raw), 32)]
     for other in (*changed, b"", raw[:-1], raw[:-32], raw + bytes(32), raw * 1000):
-        assert fleet_leaves.open_block(other, 2, 100, root) == ()
+        assert fleet_leaves.open_group(other, 2, 100, root) == ()
     for number, size in ((1, 100), (-1, 100), (7, 100), (2, 0), (2, 40), (2, 1000)):
-        assert fleet_leaves.open_block(raw, number, size, root) == ()
+        assert fleet_leaves.open_group(raw, number, size, root) == ()

@@ -24,8 +24,8 @@ PLANTED_IN_PODS = (
     Planted("counted_from_the_newest_nonce", "A lease counts from a nonce that no beat covers.", [
         (Reporter._acknowledge, "= cover.nonce_at", "= self._sent[self._prev].at"),
     ], "N3", OWN_KEYS),
-    Planted("block_not_verified", "A leaf block need not lead to the root of the beat.", [
-        (fleet_leaves.open_block, " if is_included else ()", ""),
+    Planted("group_not_verified", "A leaf group need not lead to the root of the beat.", [
+        (fleet_leaves.open_group, " if is_included else ()", ""),
     ], "N3", {**OWN_KEYS, "liars": 3, "lie": "cover", "attack_every_ms": 50}),
     Planted("first_name_stays", "A copy of an old report hides the pod that made it.", [
         (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),

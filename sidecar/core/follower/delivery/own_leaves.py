@@ -3,12 +3,12 @@
 Rules:
 
 * A leaf is this sidecar's only if it was computed here, from one of its own recent reports and one
-  of its own recent nonces. The index that a peer serves only says which block to read.
+  of its own recent nonces. The index that a peer serves only says which group to read.
 * The lease counts from when the nonce was drawn. What the authority has acknowledged is the report.
 * An authority may combine a nonce with an older report, if it has not verified the newest one yet,
   or with a newer one, if it read the nonce first. All such leaves are computed when a report is
   made, so no reply of a peer causes a search.
-* A block that does not lead to the root, or that has no leaf of this sidecar, is no fault. Honest
+* A group that does not lead to the root, or that has no leaf of this sidecar, is no fault. Honest
   peers serve both: while the next beat is being written, and after another peer gave the authority
   a wrong nonce.
 """
@@ -53,7 +53,7 @@ class Cover:
 
 
 class OwnLeaves:
-    """The leaves that this sidecar may have, and the blocks in which to look for them.
+    """The leaves that this sidecar may have, and the groups in which to look for them.
 
     Args:
         domain: Domain of the fleet.
@@ -66,7 +66,7 @@ class OwnLeaves:
         self._recent: deque[SentReport] = deque(maxlen=REPORTS_MAX)
         self._plain: dict[bytes, Cover] = {}
         self._combined: deque[dict[bytes, Cover]] = deque(maxlen=COMBINED_MAX)
-        self._blocks: dict[PeerId, dict[str, int]] = {}  # peer -> issuer -> number of the block
+        self._groups: dict[PeerId, dict[str, int]] = {}  # peer -> issuer -> number of the group
 
     def add(self, new: SentReport, *, is_in_use: bool) -> None:
         """Remember a new report. `is_in_use` says whether nonce entries are being written."""
@@ -89,20 +89,20 @@ class OwnLeaves:
         )
 
     def fields(self, peer: PeerId, issuers: tuple[str, ...]) -> tuple[tuple[str, str], ...]:
-        """Return the hash fields with the index and the block for each issuer, as (key, field)."""
-        blocks = self._blocks.get(peer, {})
+        """Return the hash fields with the index and the group for each issuer, as (key, field)."""
+        groups = self._groups.get(peer, {})
         return (
             *(self._index_field(issuer) for issuer in issuers),
-            *(self._block_field(issuer, blocks[issuer]) for issuer in issuers if issuer in blocks),
+            *(self._group_field(issuer, groups[issuer]) for issuer in issuers if issuer in groups),
         )
 
     def follow_indexes(self, peer: PeerId, values: Values, issuers: tuple[str, ...]) -> bool:
-        """Take the indexes from a peer's reply, and return whether one leads to another block."""
-        before, after = self._blocks.get(peer, {}), {}
+        """Take the indexes from a peer's reply, and return whether one leads to another group."""
+        before, after = self._groups.get(peer, {}), {}
         for issuer in issuers:
             if (index := self._read_index(values, issuer)) is not None:
-                after[issuer] = fleet_leaves.block_number(index)
-        self._blocks[peer] = after
+                after[issuer] = fleet_leaves.group_number(index)
+        self._groups[peer] = after
         return any(before.get(issuer) != number for issuer, number in after.items())
 
     def is_listed(self, values: Values, beat: Beat) -> bool:
@@ -119,9 +119,9 @@ class OwnLeaves:
         index, fleet = self._read_index(values, beat.issuer), beat.body.fleet
         if index is None:
             return None
-        number = fleet_leaves.block_number(index)
-        raws = values.get(redis_keys.field_name(*self._block_field(beat.issuer, number)), ())
-        leaves = fleet_leaves.open_block(raws[0], number, fleet.size, fleet.root) if raws else ()
+        number = fleet_leaves.group_number(index)
+        raws = values.get(redis_keys.field_name(*self._group_field(beat.issuer, number)), ())
+        leaves = fleet_leaves.open_group(raws[0], number, fleet.size, fleet.root) if raws else ()
         for known in (self._plain, *self._combined):
             for leaf in leaves:
                 if leaf in known:
@@ -135,5 +135,5 @@ class OwnLeaves:
     def _index_field(self, issuer: str) -> tuple[str, str]:
         return redis_keys.index_key(self._domain, issuer), self._instance
 
-    def _block_field(self, issuer: str, number: int) -> tuple[str, str]:
+    def _group_field(self, issuer: str, number: int) -> tuple[str, str]:
         return redis_keys.leaves_key(self._domain, issuer), str(number)

@@ -64,10 +64,10 @@ class FleetTree:
             if index >= len(self.nonces)
         ]
 
-    def blocks(self) -> list[bytes]:
-        """Return the blocks that contain nonce leaves, from block 0 on."""
-        count = fleet_leaves.block_count(len(self.nonces))
-        return [fleet_leaves.encode_block(self.tree, number) for number in range(count)]
+    def groups(self) -> list[bytes]:
+        """Return the groups that contain nonce leaves, from group 0 on."""
+        count = fleet_leaves.group_count(len(self.nonces))
+        return [fleet_leaves.encode_group(self.tree, number) for number in range(count)]
 
 
 class TreeBuilder:

@@ -72,7 +72,7 @@ class PodRig:
         return fleet_leaves.leaf_hash(opened.sha256, nonce)
 
     def issue(self, ms: int, leaf: bytes, index: int = 0) -> None:
-        """Write a beat with this leaf at the sidecar's index, and all blocks, to every peer."""
+        """Write a beat with this leaf at the sidecar's index, and all groups, to every peer."""
         leaves = [merkle.leaf_hash(b"%d" % number) for number in range(40)]
         leaves[index] = leaf
         tree, self.seq = merkle.levels(leaves), self.seq + 1
@@ -82,7 +82,7 @@ class PodRig:
         values = {
             redis_keys.beat_key("test", issuer): raw,
             self.index_field(): fleet_leaves.encode_index(index),
-            **{self.block_field(at): fleet_leaves.encode_block(tree, at) for at in range(3)},
+            **{self.group_field(at): fleet_leaves.encode_group(tree, at) for at in range(3)},
         }
         for peer in self.peers.values():
             peer.values |= values
@@ -90,7 +90,7 @@ class PodRig:
     def index_field(self) -> str:
         return redis_keys.field_name(redis_keys.index_key("test", ISSUER), self.who.instance)
 
-    def block_field(self, number: int) -> str:
+    def group_field(self, number: int) -> str:
         return redis_keys.field_name(redis_keys.leaves_key("test", ISSUER), str(number))
 
     @property

@@ -76,17 +76,17 @@ def test_the_own_report_with_a_nonce_that_a_peer_made_up_gives_no_lease(pod: Pod
     assert pod.rig.lease is None
 
 
-def test_a_block_with_the_own_leaf_from_another_tree_gives_no_lease(pod: PodRig) -> None:
+def test_a_group_with_the_own_leaf_from_another_tree_gives_no_lease(pod: PodRig) -> None:
     pod.issue(100, pod.leaf())
-    block = pod.peers[A].values[pod.block_field(0)]
+    group = pod.peers[A].values[pod.group_field(0)]
     pod.issue(110, bytes(32))
     for peer in pod.peers.values():
-        peer.values[pod.block_field(0)] = block
+        peer.values[pod.group_field(0)] = group
     pod.run_round(250)
     assert pod.rig.lease is None
 
 
-def test_a_leaf_that_moves_to_another_block_is_found_in_the_same_round(pod: PodRig) -> None:
+def test_a_leaf_that_moves_to_another_group_is_found_in_the_same_round(pod: PodRig) -> None:
     for number, index in enumerate([39, 20, 3], 1):
         pod.issue(250 * number - 10, pod.leaf(), index)
         assert pod.run_round(250 * number).faults == ()

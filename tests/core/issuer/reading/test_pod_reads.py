@@ -18,7 +18,7 @@ def put(world: World, key: str, value: bytes, peers=PEERS) -> None:
         world.peers[peer].strings[key] = value
 
 
-def test_pods_get_blocks_and_only_sidecars_of_the_hash_get_proofs_in_one_tree() -> None:
+def test_pods_get_groups_and_only_sidecars_of_the_hash_get_proofs_in_one_tree() -> None:
     world = World()
     pods = start_pods(world, range(1, 19))
     world.put_report(50)
