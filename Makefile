@@ -29,8 +29,9 @@ CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tes
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
   tests/services tests/benchmarks/test_smoke.py tests/drills/test_drills.py \
   tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
-  tests/proxy/test_services.py $(foreach one,audit_space fleet_view rotation,tests/integration/test_$(one).py) \
-  tests/simulation/test_simulation.py tests/simulation/test_command.py
+  tests/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
+  tests/simulation/test_simulation.py tests/simulation/test_command.py \
+  tests/secrecy/test_real_processes.py tests/limits/test_growth.py tests/audit_report/stock tests/cli/peers
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs

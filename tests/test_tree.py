@@ -75,6 +75,10 @@ TESTED_ELSEWHERE = {
     "sidecar/cli/up": "tests/cli/up and tests/walkthroughs/test_up.py, as a command",
     "sidecar/console/lineage/part.py": "tests/console/lineage/test_page.py, through its routes",
     "sidecar/console/lineage/writer.py": "tests/console/lineage/test_updater.py",
+    "sidecar/authority/instances/service_shares.py": "tests/authority/instances/test_tracker.py",
+    "sidecar/cli/local_fleet/peer_accounts.py": "tests/peers/test_changing_account.py",
+    "sidecar/cli/peers": "tests/cli/peers/test_commands.py, as a command",
+    "sidecar/core/issuer/reading/batches.py": "tests/core/issuer/reading, through the readers",
     "sidecar/randomness.py": "everything that makes a key: tests/processes",
 }
 FILES_MAX = 16  # in one folder

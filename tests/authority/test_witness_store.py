@@ -64,6 +64,6 @@ def test_the_file_of_another_log_is_an_error(tmp_path: Path) -> None:
 def test_the_number_of_logs_is_limited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(witness_store, "LOGS_MAX", 1)
     store = WitnessStore(tmp_path)
-    assert not store.is_full
+    assert store.has_room("another/log")
     store.save(cosigned())
-    assert store.is_full
+    assert not store.has_room("another/log")

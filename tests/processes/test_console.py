@@ -81,7 +81,10 @@ def test_from_a_start_without_peers_to_sigterm_with_an_open_stream(console, valk
         expect(page.locator("#domain")).to_have_text(builders.DOMAIN)  # from the stream of events
         assert page.url == f"{console.url}/governance?epoch=1"
         assert page.context.cookies()[0]["secure"]
-    assert [entry for entry in valkey.do("ACL", "LOG") if b"auth" not in entry] == []
+    # This account may not look for the keys of pods. The console tries nothing else that it lacks.
+    assert [
+        one for one in valkey.do("ACL", "LOG") if b"auth" not in one and b"scan" not in one
+    ] == []
 
     (tmp_path / "token").write_text(NEXT_TOKEN)
     console.send(signal.SIGHUP)

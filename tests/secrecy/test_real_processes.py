@@ -147,6 +147,7 @@ STAND_IN = """#!/bin/sh
 echo "$0 $*" >> "$CALLS/arguments"; /usr/bin/env >> "$CALLS/arguments"
 case "$*" in
   *--filename=-*|*--values=-*) /bin/cat >> "$CALLS/input of ${0##*/}";;
+  "get namespace "*) echo '{"metadata": {"name": "models", "labels": {}}}';;
   *--ignore-not-found*) ;;
   *--output=json*) echo '{"items": []}';;
 esac

@@ -136,7 +136,7 @@ def _read_file(file: Path, inventory: Inventory, namespace: str, *, is_named: bo
         values = parse(content)
     except ValueError as error:
         advice = "Correct the file. If it is a template, check the rendered file instead."
-        text = f"{origin} is neither YAML nor JSON: {error}"
+        text = f"{origin} cannot be read as YAML or JSON: {error}"
         inventory.sources.append(Finding("failed" if has_objects else "warning", text, advice))
         return
     for line, value in values:

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from sidecar import bounded_read, file_kind, saved_text
+from sidecar import bounded_read, escape, file_kind, saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE
@@ -102,7 +102,7 @@ def progress_reporter() -> Callable[[int, int], None] | None:
 
 def format_record(entry: Record) -> str:
     """Return one line about a record."""
-    return " ".join([format_time(entry.ts), *_record_fields(entry)])
+    return escape.terminal_line(" ".join([format_time(entry.ts), *_record_fields(entry)]))
 
 
 def format_time(wall_ms: int) -> str:

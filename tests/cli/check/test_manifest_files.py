@@ -58,11 +58,11 @@ BOMB = "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}]}}\n" for n in range(15
     ("text", "problem"),
     [
         (YAML + "spec: {a", "line 6: expected ',' or '}'"),
-        (YAML + "spec: &a [*a]", "too large or nested too deeply"),
-        (YAML + "a0: &a0 {a: b}\n" + BOMB, "too large or nested too deeply"),
-        (YAML + "spec: " + "[" * 600, "nested too deeply"),
-        (YAML + "spec: {{ .Values.spec }}", "neither YAML nor JSON"),
-        (YAML + "spec: !!int a", "neither YAML nor JSON"),
+        (YAML + "spec: &a [*a]", "nests more than 100 levels"),
+        (YAML + "a0: &a0 {a: b}\n" + BOMB, "aliases that expand"),
+        (YAML + "spec: " + "[" * 600, "nests more than 100 levels"),
+        (YAML + "spec: {{ .Values.spec }}", "cannot be read as YAML or JSON"),
+        (YAML + "spec: !!int a", "cannot be read as YAML or JSON"),
     ],
     ids=["syntax", "cycle", "aliases", "depth", "template", "tag"],
 )

@@ -38,8 +38,12 @@ def test_each_combination_finds_what_the_command_finds(logs):
     everything = RecordFilter(types=frozenset({"decision"}))
     records = [entry for folder in written.folders for _, entry in query.search(folder, everything)]
     for conditions in subsets(all_conditions(written.samples[20])):
-        wanted = RecordFilter(**{FILTER_NAMES.get(k, k): v for k, v in conditions.items()})
-        expected = sorted(filter(wanted.matches, records), key=lambda entry: -entry.ts)
+        fields = {FILTER_NAMES.get(k, k): v for k, v in conditions.items()}
+        subjects = frozenset([fields.pop("subject")] if "subject" in fields else [])
+        wanted = RecordFilter(**fields, subjects=subjects)
+        expected = sorted(
+            filter(wanted.selects, filter(wanted.matches, records)), key=lambda entry: -entry.ts
+        )
         pages = all_pages(logs, conditions)
         found = [row["id"] for page in pages for row in page.rows]
         assert found == [entry.decision_id for entry in expected], conditions

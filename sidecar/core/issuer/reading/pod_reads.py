@@ -219,8 +219,8 @@ class PodReads:
                     self._remove((key,))
             elif parsed.kind is Kind.REPORT and self._is_new(parsed.pod):
                 services[parsed.pod.service].append(parsed.pod)
-        allowed = (pods[: self._share - self._taken[name]] for name, pods in services.items())
-        chosen = in_turn(allowed)[: NEW_SHARES * self._share - self._taken.total()]
+        shares = (pods[: self._share - self._taken[name]] for name, pods in services.items())
+        chosen = in_turn(shares)[: NEW_SHARES * self._share - self._taken.total()]
         self._taken.update(pod.service for pod in chosen)
         self.unread += sum(map(len, services.values())) - len(chosen)
         return chosen
