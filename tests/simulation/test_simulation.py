@@ -140,7 +140,7 @@ def test_write_access_to_one_peer_causes_no_denial() -> None:
     for seed in range(3):
         outcome = run(seed, **{**CALM, "raid_every_ms": 100, "advance_every_ms": 1000})
         assert outcome.violation is None, command.report(outcome)
-        assert outcome.promised > 100
+        assert outcome.promised > 50  # about 100 requests arrive, at random times
         assert outcome.broken == 0
 
 
@@ -183,7 +183,7 @@ def test_two_good_peers_are_enough_while_dns_fails_for_the_third() -> None:
     for seed in range(3):
         outcome = run(seed, **{**CALM, **UNNAMED})
         assert outcome.violation is None, command.report(outcome)
-        assert outcome.promised > 100
+        assert outcome.promised > 50  # about 100 requests arrive, at random times
         assert outcome.broken == 0
 
 
@@ -273,7 +273,7 @@ def test_every_kind_of_machine_fault_happens() -> None:
                "calm_ms": 5000}  # fmt: skip
     missing = {"is paused for", "stands still", "wrong wall clock", "torn after", "cannot start",
                "from an older file"}  # fmt: skip
-    for seed in range(12):
+    for seed in range(60):
         outcome = run(seed, told.append, **{**CALM, **options, "faults_ms": 3000})
         assert outcome.violation is None, command.report(outcome)
         missing -= {words for words in missing if any(words in line for line in told)}

@@ -51,7 +51,8 @@ class FleetWithAccounts(RollingFleet):
 
         The epoch requires a digest, so a running sidecar would deny if its file were edited.
         """
-        text = (self.folder / f"{sidecar.name}.yaml").read_text()
+        before = self.folder / f"{sidecar.name}.yaml"
+        text = before.read_text()
         text = text.replace("username: reader", "username: rolling/chat")
         text = text.replace("passwords/reader", accounts.service_password_file("chat"))
         sidecar.name += "-next"
@@ -60,6 +61,7 @@ class FleetWithAccounts(RollingFleet):
         options = [f"--config-sha256={digest}" for digest in self.permitted]
         await self.issue(CURRENT, "--policy", "policy.yaml", "--routes", "routes.yaml", *options)
         await self.replace(sidecar, release)
+        before.unlink()
 
 
 @pytest.fixture

@@ -198,7 +198,8 @@ async def _check_shared_is_unused(
     if shared and shared.password and (files := folder.files_that_name(shared.password)):
         raise CeremonyError(
             f"these files still name the password of the shared account: {list_names(files)}. "
-            "Give sidecars the account of their service and the console `viewer`, or add --force"
+            "Give sidecars the account of their service and the console `viewer`, remove files "
+            "that are no longer used, or add --force"
         )
 
 
