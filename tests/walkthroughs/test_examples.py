@@ -45,7 +45,7 @@ CHANGES_FLEET = re.compile(r"epochgate (halt |clear|run|up|trust|intercept|epoch
 NOT_NEEDED = re.compile(r"no sidecar is quarantined|all epochs before \d+ have the same settings")
 # There is no cluster here, so these get only as far as their files or kubectl. `make kubernetes`
 # runs them to their end.
-NEEDS_CLUSTER = re.compile(r"epochgate (cluster |inject|check .*--(cluster|manifests))")
+NEEDS_CLUSTER = re.compile(r"epochgate (cluster |inject|check .*--(cluster|manifests)|.*\.svc:)")
 # The peers of the example fleet have no accounts. tests/cli/peers runs these commands with some.
 NEEDS_ACCOUNTS = "the peers have no `username`"
 WRONG_USAGE = re.compile(r"No such (option|command)|unexpected|Missing|internal error")

@@ -10,7 +10,7 @@ from typing import Any
 from sidecar.cli.init.plan import Plan, Platform, Role
 from sidecar.cli.init.programs import PEER_IMAGE, build_image, image_requirements
 from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import keys
+from sidecar.cli.scaffold import accounts, keys
 from sidecar.cli.scaffold.specs import HOST
 
 _ROOT = "/etc/epochgate"
@@ -26,6 +26,7 @@ def platform(plan: Plan) -> Platform:
     for number, port in enumerate(plan.new_peer_ports, start=1):
         name = f"peer-{number}"
         options = ["--bind", HOST, "--port", str(port), "--dir", f"{_ROOT}/state/{name}"]
+        options += ["--aclfile", f"{_ROOT}/{accounts.ACL_FILE}"]
         command = ["valkey-server", f"{_ROOT}/peers/redis.conf", *options]
         # With a mount of the folder, the server sees a file of accounts that was replaced.
         services[name] = _container(name, PEER_IMAGE, [], "peers")
