@@ -17,7 +17,7 @@ from sidecar.explain.requirements import ITEMS
 EXAMPLE = """\b
 Example:
   epochgate conformance
-  epochgate conformance --only 4.6 --only 9
+  epochgate conformance --only 4.6 --only 8.3
   epochgate conformance --against http://127.0.0.1:17011,http://127.0.0.1:17001
   epochgate conformance --config sidecar.yaml
 """
