@@ -27,8 +27,8 @@ async def launch(deployment, limit_s):
 def main(name, limit_s):
     assert Path(sidecar.__file__).is_relative_to(Path.cwd()), "the copy was not imported"
     (check,) = campaign.choose(all_checks.EVERY, [name])
-    deployment = Deployment(Path.cwd() / "fleet")
-    deployment.folder.mkdir()
+    (folder := Path.cwd() / "fleet").mkdir()
+    deployment = Deployment(folder)
     with forked_fleets(), running(deployment):
         deployment.prepare()
         asyncio.run(launch(deployment, float(limit_s)))
