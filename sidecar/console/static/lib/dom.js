@@ -67,7 +67,6 @@ function updateChildren(parent, wanted) {
 
 const SET_BY_VISITOR = new Set(["open", "data-copied"]);
 
-/** Makes an element of the page equal to a new one. */
 export function updateElement(old, node) {
   if (!old.hasHandlers && !node.hasHandlers && old.isEqualNode(node)) return;
   old.hasHandlers = node.hasHandlers;

@@ -78,7 +78,7 @@ function asServices(rows) {
       summary(one.members), bar(one), [...new Set(one.members.flatMap((row) => row.cause ?? []))].join(", ")));
 }
 
-/** Fills the place that `instances` has left. Only changed squares are touched. */
+/** Fills the place that `instances` has left. */
 export function drawSquares(root, all) {
   const field = root.querySelector(".field");
   if (!field) return;

@@ -1,4 +1,4 @@
-// The data of the health page, and the order of its parts.
+// The data and the layout of the health page.
 
 import { params } from "../../lib/address.js";
 import { getJson, isStale, serverNow, sources, subscribe } from "../../lib/api.js";
@@ -26,7 +26,7 @@ export function mount(root, signal) {
     state[key] = await getJson(`health/${key}`, query, signal)
       .then(use, ({ message }) => ({ ...query, error: message }));
     loading.delete(key);
-    if (key !== "history" || isStale()) redraw(); // otherwise the next update draws it
+    if (key !== "history" || isStale()) redraw(); // or the next update draws it
   }
 
   function update() {
@@ -54,7 +54,7 @@ export function mount(root, signal) {
   subscribe("health", (value) => {
     if (value.at_ms !== newest?.at_ms) lastRead = value;
     newest = value;
-    // The page is drawn once for both, unless verifying takes long.
+    // Draw once for both, unless verifying is slow.
     Promise.race([checks.beats(value.authorities), new Promise((go) => setTimeout(go, 50))]).then(update);
   }, signal);
   const loadHistory = () => load("history", {}, ({ samples }) => (state.samples = samples));

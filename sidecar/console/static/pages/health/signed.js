@@ -24,13 +24,17 @@ export function verifier(redraw, signal) {
     return openServerTrust(chain.map(({ envelope }) => fromBase64(envelope)), serverNow());
   }
 
+  const early = attempt(openTrust); // while the server reads the reports
   const checks = {
     isReady: false,
     trust: {},
     byAuthority: new Map(),
     async beats(authorities) {
       const version = authorities[0]?.trust;
-      if (checks.trust.version !== version) checks.trust = { ...(await attempt(openTrust)), version };
+      if (checks.trust.version !== version) {
+        const first = await early;
+        checks.trust = { ...(first.trust?.body.version === version ? first : await attempt(openTrust)), version };
+      }
       const { trust } = checks.trust;
       const open = async ({ name, beat }) => {
         const opened = await openBeat(fromBase64(beat), [trust], serverNow());
