@@ -110,8 +110,12 @@ async def test_a_sidecar_with_only_authz_decides_counts_and_leaves_a_valid_log(w
     assert (await proxy.get("/readyz"))[0] == 200
     for adapter in ("envoy-http", "envoy-grpc"):
         assert (await proxy.ask(adapter)).verdict == "permit"
-    metrics = (await proxy.get("/metrics"))[1]
-    assert 'epochgate_decisions_total{decision="permit",reason="none"} 3' in metrics
+
+    async def is_counted():
+        metrics = (await proxy.get("/metrics"))[1]
+        return 'epochgate_decisions_total{decision="permit",reason="none"} 3' in metrics
+
+    await until(is_counted)  # the answer can arrive before the decision is counted
     assert "authz grpc" in await asyncio.to_thread(
         command, world, "status", "--url", proxy.status_url
     )
