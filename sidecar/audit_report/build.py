@@ -47,7 +47,6 @@ class _Sections:
 
     def begin_log(self, name: str, signed_size: int) -> RecordCallback:
         """Begin the next log, and return the callback for its records."""
-        self.governed.begin_log(name)
         self.decisions.begin_log(name, signed_size)
         self.stops.begin_log(name)
         self.changes.begin_log(name)

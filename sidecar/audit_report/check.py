@@ -77,7 +77,8 @@ def check(folder: Path, trust_file: Path | None, progress: Progress = no_progres
     if trust_file is not None and trust_file.resolve().is_relative_to(folder.resolve()):
         trusted = None
     finding, text = _compare_trust(trusted, governance)
-    found += [text] * (finding == "failed")
+    if finding == "failed":
+        found.append(text)
     if is_foreign and finding != "failed":
         other = (
             f"whether the differences are changes: the report says that version "

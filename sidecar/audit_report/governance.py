@@ -5,18 +5,16 @@ has signed the checkpoint, and only the records under the checkpoint are used. I
 revoked, a log that counts must name this checkpoint in its first record.
 """
 
-from collections.abc import Callable, Container, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-
-from msgspec import UNSET
 
 from sidecar import saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import verifier
 from sidecar.audit.read.verifier import JournalFault, VerificationReport
 from sidecar.audit_report.period import Period
+from sidecar.authority.archive.named_blobs import list_named
 from sidecar.authority.evidence import history, instance_history, trust_chain
 from sidecar.authority.evidence.folder import ASIDE, GovernanceFolder
 from sidecar.authority.evidence.history import History
@@ -26,7 +24,7 @@ from sidecar.core.issuer import governance
 from sidecar.core.issuer.governance_history import open_checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import Record, StateChangeRecord
-from sidecar.core.objects import epoch, services, trust
+from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 
@@ -89,21 +87,7 @@ class Governance:
     def blob_digests(self) -> list[str]:
         """Return the digests of all blobs that the epochs name, those of services too."""
         epochs = (one.body.predicate for one in self.history.epochs if one.body is not None)
-        return sorted({sha256 for one in epochs for sha256 in named_blobs(one, self.blob)})
-
-
-def named_blobs(predicate: epoch.Predicate, blob: Callable[[str], bytes | None]) -> Iterator[str]:
-    """Yield the digests of the blobs of an epoch, as far as `blob` returns its service index."""
-    yield from epoch.blob_digests(predicate)
-    if predicate.services is UNSET:
-        return
-    yield predicate.services.sha256
-    with suppress(ProtocolError):
-        for letter, sha256 in services.parse_index(blob(predicate.services.sha256) or b"").items():
-            yield sha256
-            with suppress(ProtocolError):
-                for entry in services.parse_part(blob(sha256) or b"", letter).values():
-                    yield from services.entry_digests(entry)
+        return sorted(list_named(epochs, self.blob))
 
 
 def load(

@@ -11,6 +11,8 @@ from sidecar.core.log import merkle, record
 from sidecar.core.log.record import DecisionRecord, Record
 from sidecar.core.reason import ProtocolError, Reason
 
+BROKEN_LINK = "prev is not the digest of the previous record"
+
 
 class HashChain:
     """The state of both structures after the records read so far.
@@ -50,9 +52,7 @@ class HashChain:
             detail = f"seq is {parsed.seq}, expected {self.tree.size}"
             raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, detail)
         if parsed.prev != self.prev:
-            raise ProtocolError(
-                Reason.AUDIT_CHAIN_BREAK, "prev is not the digest of the previous record"
-            )
+            raise ProtocolError(Reason.AUDIT_CHAIN_BREAK, BROKEN_LINK)
         if isinstance(parsed, DecisionRecord) and parsed.decision_id != record.decision_id(
             parsed.boot, parsed.seq
         ):

@@ -27,17 +27,15 @@ class Outcomes:
         ended: Number of requests by outcome.
         interrupted: Permits whose process ended before the request did.
         counted_denials: Denials without a record of their own; `ended` includes them.
-        observed: Permits that were let through only because of observe mode.
     """
 
     __slots__ = (
         "_open", "_pruned", "_pruned_permits", "counted_denials", "ended", "interrupted",
-        "observed",
     )  # fmt: skip
 
     def __init__(self, pruned: int = 0) -> None:
         self.ended = Counter[str](dict.fromkeys(KINDS, 0))
-        self.interrupted = self.counted_denials = self.observed = 0
+        self.interrupted = self.counted_denials = 0
         self._open: set[str] = set()
         self._pruned = pruned
         self._pruned_permits: set[str] = set()
@@ -54,7 +52,6 @@ class Outcomes:
                 self.ended["deny"] += 1
             else:
                 self._open.add(record.decision_id)
-                self.observed += record.is_observed
         elif isinstance(record, OutcomeRecord):
             if record.decision_id in self._open:
                 self._open.remove(record.decision_id)

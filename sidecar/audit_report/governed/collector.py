@@ -21,9 +21,6 @@ class Collector:
         self._known = KnownEpochs(governance)
         self._replay = SignedReplay(SignedRules(self._known.signed, self._known.blob))
 
-    def begin_log(self, name: str) -> None:
-        """Do nothing: each record names its log."""
-
     def add(self, record: Record) -> None:
         """Take the next record of the current log."""
         if not isinstance(record, DecisionRecord):

@@ -7,6 +7,7 @@ the verdict is `not provable`. A loss that lies outside the period is a remark.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
+from sidecar.audit.format.hash_chain import BROKEN_LINK
 from sidecar.audit.read.verifier import VerificationReport
 from sidecar.audit_report.logs.listing import ListedLog
 from sidecar.audit_report.logs.log_reader import Hole, LogReader
@@ -18,7 +19,6 @@ from sidecar.authority.evidence.instance_history import MARGIN_MS
 
 Compared = Sequence[tuple[Remembered, Comparison]]
 
-_BROKEN_LINK = "prev is not the digest of the previous record"
 _COPY_AGAIN = "If the sidecar is running, copy the log again"
 
 
@@ -28,7 +28,7 @@ def is_broken_link(report: VerificationReport) -> bool:
     The chain cannot tell which of the two was changed. An edit usually shows at the next record.
     """
     fault = report.fault
-    return fault is not None and report.records > 0 and _BROKEN_LINK in fault.why
+    return fault is not None and report.records > 0 and BROKEN_LINK in fault.why
 
 
 def option_time(wall_ms: int) -> str:

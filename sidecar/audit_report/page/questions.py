@@ -52,8 +52,8 @@ def _all_logs(report: Report) -> Answer:
     reasons = _reasons(report)
     if missing := _logs(one for one in reasons if one.kind == "missing"):
         text = f"{plural(missing, 'log is', 'logs are')} missing from the evidence."
-        return Answer("No", "fault", f"{text} No count contains the requests in it." if missing == 1
-                      else f"{text} No count contains the requests in them.", 1)  # fmt: skip
+        them = "it" if missing == 1 else "them"
+        return Answer("No", "fault", f"{text} No count contains the requests in {them}.", 1)
     if report.logs.reasons_left_out or any(one.kind in _ABOUT_THE_LIST for one in reasons):
         text = "No valid, signed list of all gates covers the whole period and all logs."
         return Answer("Not provable", "open", text, 1)
@@ -85,8 +85,9 @@ def _epochs(numbers: list[int]) -> str:
 def _switched_off(report: Report) -> Answer:
     epochs = report.governed.epochs
     looser = [epoch.seq for epoch in epochs if epoch.loosened or epoch.may_loosen]
-    also = f" The rules became, or may have become, less strict in {_epochs(looser)}."
-    also *= bool(looser)
+    also = ""
+    if looser:
+        also = f" The rules became, or may have become, less strict in {_epochs(looser)}."
     if observed := [epoch.seq for epoch in epochs if epoch.enforcement.endswith("observed")]:
         return Answer("Yes", "warning", f"Observe mode was on in {_epochs(observed)}.{also}", 2)
     if report.decisions.total.observed:

@@ -71,7 +71,6 @@ def build(folder: Path, request: Request, governance: Governance, progress: Prog
             continue
         requests += _requests(entries, request)
         unproved = (entry.record.seq for entry in entries if entry.problem)
-        of_epochs.begin_log(entries[0].log)
         of_decisions.begin_log(entries[0].log, min(unproved, default=NEVER_MS))
         for entry in entries:
             of_epochs.add(entry.record)

@@ -102,7 +102,11 @@ def replace_logs_with_proofs(folder: Path, request: Request, progress: Progress)
         reports = checker.read(log, lambda: finder.add, on_records, after_fault=finder.add)
         if log.is_counted:
             verified[log.name] = reports[len(log.spare) :]
-            intact += [copy.folder for copy in log.used if _is_readable(copy.folder)]
+            intact += [
+                copy.folder
+                for copy, report in zip(log.used, verified[log.name], strict=True)
+                if report.fault is None or _is_readable(copy.folder)
+            ]
         if finder.records:
             progress(f"proving the records in {step}")
             to = folder / layout.PROOFS / log.last_folder.name

@@ -101,10 +101,6 @@ class History:
     faults: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
 
-    def epoch(self, sha256: str) -> Signed[Epoch] | None:
-        """Return the epoch with this digest, or None. The list is searched for each call."""
-        return next((one for one in self.epochs if one.sha256 == sha256), None)
-
 
 def build(trusted: Trust, records: Iterable[Record], unverified: Iterable[bytes]) -> History:
     """Return the history.

@@ -25,6 +25,7 @@ from sidecar.cli.options.common_options import DURATION, FOLDER
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import accounts
 from sidecar.cli.scaffold.policies import POLICY_FILE, ROUTES_FILE
 
 GROUP_EXAMPLES = """\b
@@ -177,7 +178,7 @@ def credentials(
 
     Exit status 69: kubectl has failed, or the chart is not installed.
     """
-    if wrong := [name for name in named if not services.is_name(name)]:
+    if wrong := [name for name in named if not accounts.is_name(name)]:
         raise CliError(
             f"--service: {wrong[0]!r} is not the name of a service; use up to 63 lower-case "
             "letters, digits, dots, hyphens and underscores",

@@ -1,6 +1,5 @@
 """Find the services that run in a namespace, and so need the password of their account there."""
 
-import re
 from collections.abc import Iterable, Sequence
 
 from sidecar.cli import kubectl
@@ -9,6 +8,7 @@ from sidecar.cli.check.kubernetes import workload
 from sidecar.cli.check.kubernetes.namespaces import Namespace
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.scaffold import accounts
 from sidecar.injector import injection
 
 _KINDS = "pods,replicationcontrollers,deployments,replicasets,statefulsets,daemonsets,jobs,cronjobs"
@@ -34,12 +34,9 @@ def running_in(namespace: Namespace) -> list[str]:
     for value in kubectl.list_objects(_KINDS, f"--namespace={namespace.name}"):
         inventory.add(Document("", value, is_live=True))
     found = {injection.service_of(one.pod) for one in workload.find(inventory)}
-    return sorted(name for name in found if is_name(name) and namespace.permits_service(name))
-
-
-def is_name(text: str) -> bool:
-    """Return whether a service can have this name."""
-    return re.fullmatch(injection.SERVICE_PATTERN, text) is not None
+    return sorted(
+        name for name in found if accounts.is_name(name) and namespace.permits_service(name)
+    )
 
 
 def for_release(namespaces: Sequence[str], listed: Iterable[str]) -> dict[str, list[str]]:

@@ -8,7 +8,6 @@ from functools import cached_property
 from pathlib import Path
 
 from sidecar import saved_text, signer
-from sidecar.authority import state_file
 from sidecar.cli.context.folder import Context, SigningRole
 from sidecar.cli.http_client import local_url
 from sidecar.cli.output import console
@@ -66,6 +65,8 @@ class Values:
     @property
     def governance_folder(self) -> Path | None:
         """The state folder of the authority, if the authority has run on this machine."""
+        from sidecar.authority import state_file  # noqa: PLC0415 - slow, and few commands need it
+
         folder = self._authority.state_dir
         return folder if os.access(folder / state_file.FILE, os.R_OK) else None
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar.audit_report.governance import named_blobs
+from sidecar.authority.archive.named_blobs import list_named
 from sidecar.authority.evidence import trust_chain
 from sidecar.authority.evidence.folder import GovernanceFolder, payload_digest
 from sidecar.authority.signing import peer_objects
@@ -72,7 +72,7 @@ class NamedObjects:
         predicates = list(filter(None, map(self._predicate, epochs)))
         asked: set[str] = set()
         # The service index and its parts name further blobs.
-        while new := {one for it in predicates for one in named_blobs(it, self.blob)} - asked:
+        while new := list_named(predicates, self.blob).keys() - asked:
             asked |= new
             keys = [redis_keys.blob_key(domain, one) for one in new if self.blob(one) is None]
             found = {canonical.digest(raw): raw for raw in await _read(peers, keys, BLOBS_AT_ONCE)}

@@ -150,8 +150,7 @@ async def _edit(
     console.show_progress("reading the fleet ...")
     now = clock.now().wall
     _, results = await peer_objects.read_unverified(reached, (redis_keys.head_key(pinned.domain),))
-    answered = {peer.id for peer in peer_objects.answering(reached, results, pinned.body.quorum.r)}
-    working = [peer for peer in reached if peer.id in answered]
+    working = peer_objects.answering(reached, results, pinned.body.quorum.r)
     trust = await peer_objects.find_newest_trust(working, pinned, now)
     if request.added and (old := await fleet_use.old_authorities(working, trust)):
         raise CeremonyError(

@@ -12,7 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from sidecar import bounded_read, saved_text
+from sidecar import saved_text
 from sidecar.config.sections import PeerAddress
 from sidecar.core.objects import trust
 from sidecar.core.reason import ProtocolError
@@ -56,7 +56,7 @@ def _exists(file: str | Path) -> bool:
 
 def _domain(trust_file: Path | None) -> str:
     try:
-        raw = b"" if trust_file is None else bounded_read.SIGNED.read(trust_file)
-        return trust.parse_unverified(saved_text.compact_json(raw)).domain
+        raw = b"" if trust_file is None else saved_text.read_signed(trust_file)
+        return trust.parse_unverified(raw).domain
     except (OSError, ProtocolError):
         return ""

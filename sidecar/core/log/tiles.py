@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from sidecar.core.log.merkle import Tree, node_hash
+from sidecar.core.log.merkle import Tree, levels
 from sidecar.core.reason import ProtocolError, Reason
 
 WIDTH = 256  # hashes of a full tile, entries of a full bundle
@@ -98,9 +98,7 @@ def bundle(entries: Iterable[bytes]) -> bytes:
 def tile_root(hashes: Sequence[bytes]) -> bytes:
     """Return the root over the hashes of a full tile, which is its hash on the next level."""
     assert len(hashes) == WIDTH, "only a full tile has a hash on the next level"
-    while len(hashes) > 1:
-        hashes = list(map(node_hash, hashes[::2], hashes[1::2]))
-    return hashes[0]
+    return levels(hashes)[-1][0]
 
 
 class Tiler:

@@ -46,6 +46,7 @@ from sidecar.explain.replay.partial_request import (
     read_value,
 )
 from sidecar.explain.replay.recorded_request import RecordedRequest
+from sidecar.explain.replay.request_shape import headers_of
 
 CACHE_MAX = 65_536  # entries
 
@@ -132,8 +133,7 @@ class Candidate:
             key = (*key, record.parent_id is None)
         if not self.reads_headers:
             return key
-        lines = None if record.headers is UNSET else tuple(record.headers.items())
-        return (*key, lines, record.policy_sha, record.tenant_h is UNSET)
+        return (*key, headers_of(record), record.policy_sha, record.tenant_h is UNSET)
 
     def _replay(self, record: DecisionRecord, key: _Key) -> Group:
         listed = self._assumptions.listed.get(record.policy_sha or "", ())

@@ -9,19 +9,19 @@ import re
 from msgspec import UNSET
 
 from sidecar.core.log.record import PATH_MAX_BYTES, DecisionRecord
+from sidecar.core.request.requested_model import MODEL_PATHS
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
 
 _WORD = re.compile(r"[A-Za-z0-9_-]+")
-_MODEL_PATH_WORDS = ("v1", "v2", "models")  # the recorder takes the model from such paths
 
 
 class RequestShape:
     """Knows what one policy and one route table can tell apart."""
 
     def __init__(self, policy: Policy, table: RouteTable) -> None:
-        # A segment that occurs nowhere in the two files can match only a wildcard.
-        self._words = {*_WORD.findall((policy.raw + table.raw).decode()), *_MODEL_PATH_WORDS}
+        # A segment that occurs in none of these can match only a wildcard, and names no model.
+        self._words = set(_WORD.findall(b" ".join((policy.raw, table.raw, *MODEL_PATHS)).decode()))
         self._reads_path = b"request.path" in policy.raw
 
     def path(self, record: DecisionRecord) -> object:

@@ -109,11 +109,6 @@ class FleetReader:
         """The peers whose account may not look for the keys of pods."""
         return [peer for peer, reads in self._peers.items() if reads.pods.is_refused]
 
-    def pod_keys(self, peer: PeerId) -> dict[KeyId, PodKeys]:
-        """Return the keys under which the known instances write on a peer."""
-        known = self._peers[peer].pods.known if peer in self._peers else {}
-        return {key_id: pod.keys for key_id, pod in known.items()}
-
     def keys_of(self, key_id: KeyId) -> dict[PeerId, PodKeys]:
         """Return the keys of one instance on each peer on which they are known."""
         known = {peer: reads.pods.known.get(key_id) for peer, reads in self._peers.items()}
