@@ -86,6 +86,7 @@ class InstanceKeeper:
         self._folder, self._driver, self._peers, self._keys = folder, driver, peers, keys
         self._clock, self._complain = clock, complain
         self._tracker = DayTracker(driver.trust.domain, day_list.day_of(clock().wall))
+        self._ended: list[DayTracker] = []  # earlier days whose last state is not stored yet
         self._checkpoints = CheckpointReader(peers, driver.trust.domain)
         self._disk = ThreadPoolExecutor(1, "instances")
         self._opened: tuple[str, Previous | None] = "", None  # a day, and the list before it
@@ -174,16 +175,18 @@ class InstanceKeeper:
         Raises:
             OSError: it was not stored.
         """
-        tracker, now_ms = self._tracker, self._clock().wall
+        now_ms = self._clock().wall
         # A clock that is set back a little must not reopen a list that the next one names.
-        if not -DAY_MS <= now_ms - day_list.start_of(tracker.day) < DAY_MS:
+        if not -DAY_MS <= now_ms - day_list.start_of(self._tracker.day) < DAY_MS:
             self._begin_day(day_list.day_of(now_ms))
-        await self._store(tracker)
-        if self._tracker is not tracker:
-            await self._store(self._tracker)
+        while self._ended:
+            await self._store(self._ended[0])
+            del self._ended[0]
+        await self._store(self._tracker)
         self._driver.set_condition(Condition.INSTANCES_UNWRITTEN, "")
 
     def _begin_day(self, day: str) -> None:
+        self._ended.append(self._tracker)
         self._tracker, self._since_ms = DayTracker(self._tracker.domain, day), self._until_ms
         for watch in self._checkpoints.watches.values():
             self._tracker.add_report(watch.body, watch.seen_ms, watch.seen_ms)

@@ -194,6 +194,21 @@ async def test_after_midnight_a_new_list_follows_without_a_gap(start):
     assert "is missing" in authority.stored().faults[0].text
 
 
+async def test_a_day_that_could_not_be_stored_at_midnight_is_stored_later(start, monkeypatch):
+    authority = start(MIDNIGHT - 1000)
+    authority.read(MIDNIGHT - 500, report(1))
+    authority.at = MIDNIGHT + 100
+    with monkeypatch.context() as patch:
+        usage = SimpleNamespace(total=10**9, free=10**7)
+        patch.setattr(list_folder.shutil, "disk_usage", lambda _: usage)
+        with pytest.raises(OSError, match="nearly full"):
+            await authority.keeper.write()
+    authority.read(MIDNIGHT + 500)
+    lists = await authority.written()
+    assert (spans(lists), lists.faults) == ([(MIDNIGHT - 1000, MIDNIGHT + 500)], ())
+    assert len(day_list.find(authority.folder.path)) == 2
+
+
 async def test_instances_that_the_fleet_refuses_are_named_and_are_a_condition(start, monkeypatch):
     monkeypatch.setattr(fleet, "INSTANCES_MAX", 1)
     authority = start()
