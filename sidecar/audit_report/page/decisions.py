@@ -28,11 +28,13 @@ _REPLAY = (
 )
 
 
-def render(section: Section, replay: Replay | None, numbers: LogNumbers) -> Html:
-    """Return the section. `replay` is None in a report about one person."""
+def render(
+    section: Section, replay: Replay, numbers: LogNumbers, *, is_person: bool = False
+) -> Html:
+    """Return the section. `is_person` says that the report is about one person."""
     total = section.total
     lead = f"The logs record {words.plural(total.requests, 'request')} in the period."
-    if replay is None:
+    if is_person:
         lead = f"The logs record {words.plural(total.requests, 'request')} of this person."
     return parts.section(
         3,
@@ -60,7 +62,7 @@ def render(section: Section, replay: Replay | None, numbers: LogNumbers) -> Html
             _reasons("Why requests were denied", "denied_by_reason", section, numbers),
             _reasons("What observe mode let through", "observed_by_reason", section, numbers),
             _models(section, numbers),
-            replay is not None and _replay(replay),
+            _replay(replay),
         ],
         bool(section.not_recorded) and parts.heading("What no count contains"),
         parts.bullets(section.not_recorded),

@@ -124,6 +124,8 @@ def _wrongly_served(report: Report) -> Answer:
     if replay.differ:
         return Answer("Possibly", "fault", differ, 3)
     gaps = []
+    if report.stops is None:
+        gaps.append("Halts were not examined.")
     if replay.not_replayable:
         gaps.append(f"{plural(replay.not_replayable, 'decision')} could not be checked again.")
     if report.logs.verdict != "complete":

@@ -28,11 +28,11 @@ _STYLE = Path(__file__).with_name("report.css")
 def render(report: Report) -> str:
     """Return the page. The same report always gives the same text."""
     numbers = parts.LogNumbers(log.name for log in logs.in_order(report.logs)[: logs.LOGS_MAX])
-    replay = report.governed.replay if report.subject is None else None
+    is_person = report.subject is not None
     sections: dict[int, Content] = {
         1: logs.render(report.logs, numbers),
         2: governed.render(report.governed),
-        3: decisions.render(report.decisions, replay, numbers),
+        3: decisions.render(report.decisions, report.governed.replay, numbers, is_person=is_person),
         4: report.stops is not None and stops.render(report.stops, numbers),
         5: report.changes is not None and changes.render(report.changes, numbers),
         6: limits.render(report.not_proved, numbers),

@@ -63,6 +63,7 @@ def test_no_control_was_off_only_if_each_epoch_is_known_to_be_enforced(report, w
     ("report", "word", "tone"),
     [
         (clean(), "None found", "plain"),
+        (replace(clean(), stops=None), "None found", "open"),
         (with_epochs(not_replayable=1), "None found", "open"),
         (with_logs(clean(), log(1, "missing")), "None found", "open"),
         (with_epochs(differ=1), "Possibly", "fault"),

@@ -108,6 +108,12 @@ def test_the_time_line_draws_spans_at_their_times_and_cuts_them_at_the_period():
     assert bars(report, "fault") == [("0", "100"), ("0", "100")]
 
 
+def test_a_report_about_one_person_shows_the_replay_to_which_its_findings_point():
+    page = render(samples.about_one_person())
+    assert "requests of this person" in page
+    assert "Do the decisions match the signed policy?" in page
+
+
 def test_a_log_that_no_list_of_instances_knows_is_not_called_complete():
     assert logs.state(log(1))[0] == "complete"
     assert logs.state(replace(log(1), instance=None))[0] == "intact"
