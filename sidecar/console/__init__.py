@@ -1,4 +1,4 @@
-"""The web console: five read-only pages, and the JSON routes from which they are drawn."""
+"""The web console: read-only pages, and the JSON routes from which they are drawn."""
 
 from pathlib import Path
 

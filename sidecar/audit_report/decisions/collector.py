@@ -34,7 +34,7 @@ NOT_RECORDED = (
     "Requests to exempt health targets are forwarded without a decision, also during a halt, and "
     "are in no record.",
     "Requests that reached the service without passing a gate are in no record.",
-    "The content of requests and responses, query strings and credentials are never recorded.",
+    "The content of requests and responses is never recorded.",
 )
 
 

@@ -40,7 +40,7 @@ CONSOLE_FIELDS: tuple[Field, ...] = (
     Field(
         "peers",
         Unit.PEERS,
-        "Redis servers from which the console reads. The account of the sidecars is sufficient.",
+        "Redis servers from which the console reads. Use the account `viewer`.",
         required=True,
     ),
     _list(
