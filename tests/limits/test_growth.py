@@ -4,6 +4,7 @@ The tests count calls of functions, which do not depend on the load of the machi
 """
 
 import cProfile
+import itertools
 import pstats
 
 import pytest
@@ -14,8 +15,9 @@ from sidecar.cli.manifests.schema import schema
 from sidecar.cli.output import console
 from sidecar.cli.policy.formatter.formatter import format_manifest
 from sidecar.config.as_written import yaml_limits
+from sidecar.core.rules.path_patterns import PathIndex
 from sidecar.core.rules.policy_body import TYPE, PolicyBody, RuleBody
-from sidecar.explain.policy import differences
+from sidecar.explain.policy import differences, overlap
 from sidecar.explain.policy.effect import Effect
 from tests.cli.written import ROUTES
 from tests.limits import policies
@@ -67,6 +69,65 @@ def test_too_many_swapped_rules_are_one_change_with_either_effect(monkeypatch):
     assert [change.effect for change in differences.compare(old, new)] == [Effect.NONE]
     monkeypatch.setattr(differences, "SWAPPED_PAIRS_MAX", 9)
     assert [change.effect for change in differences.compare(old, new)] == [Effect.EITHER]
+
+
+def rule(name, action, *paths):
+    return RuleBody(name, action, (), paths, (), "cut")
+
+
+def crossing(count):
+    """Return policies in which each new deny rule has to be compared with each permit rule."""
+    permits = [rule(f"p{n}", "permit", f"/{n}/*/a") for n in range(count)]
+    return permits, [*(rule(f"d{n}", "deny", f"/*/{n}/b") for n in range(count)), *permits]
+
+
+def test_crossing_wildcards_are_compared_exactly_within_the_limit():
+    assert {one.effect for one in differences.compare(*map(body, crossing(50)))} == {Effect.NONE}
+
+
+def test_crossing_wildcards_beyond_the_limit_count_as_overlapping(monkeypatch):
+    monkeypatch.setattr(overlap, "STEPS_MAX", 1000)
+    small, large = (
+        calls(differences.compare, *map(body, crossing(count))) for count in (RULES, 10 * RULES)
+    )
+    assert large < GROWTH_MAX * small
+    assert differences.compare(*map(body, crossing(50)))[-1].effect is Effect.TIGHTENS
+
+
+def test_moving_a_rule_with_many_paths_past_many_rules_grows_like_both():
+    def moved(count):
+        wide, others = rule("d", "deny", *(f"/d/{n}" for n in range(4 * count))), numbered(count)
+        return body([wide, *others]), body([*others, wide])
+
+    small, large = (calls(differences.compare, *moved(count)) for count in (RULES, 10 * RULES))
+    assert large < GROWTH_MAX * small
+
+
+def test_swapped_rules_with_too_many_paths_are_one_change_with_either_effect(monkeypatch):
+    rules = crossing(5)[1]
+    old, new = body(rules), body(reversed(rules))
+    assert [change.effect for change in differences.compare(old, new)] == [Effect.NONE]
+    monkeypatch.setattr(overlap, "STEPS_MAX", 50)
+    assert [change.effect for change in differences.compare(old, new)] == [Effect.EITHER]
+
+
+def test_paths_that_each_match_many_wildcards_are_not_all_compared():
+    def paths(count):
+        mixed = itertools.islice(itertools.product("a*", repeat=9), count)
+        wide = [f"/{'/'.join(segments)}/*" for segments in mixed]
+        return wide, [f"{'/a' * 9}/{n}" for n in range(count)]
+
+    assert overlap.covers(*paths(RULES))
+    assert not overlap.covers(*paths(500))
+
+
+def test_an_index_of_paths_that_all_wildcards_match_grows_like_its_patterns():
+    def index(count):
+        return PathIndex([[b"/**"]] * count + [[b"/%04d" % n] for n in range(count)])
+
+    assert index(10 * RULES).steps < GROWTH_MAX * index(RULES).steps
+    for number in (0, RULES - 1):
+        assert index(RULES).candidates(b"/%04d" % number) == (*range(RULES), RULES + number)
 
 
 def test_measuring_coverage_grows_like_the_rules_and_their_cases(tmp_path):

@@ -16,7 +16,7 @@ from sidecar.core import canonical
 from sidecar.core.log import note, record
 from sidecar.core.objects import beat, epoch, halt, report, trust
 from sidecar.core.rules import clause_check, policy, profile, routes
-from sidecar.explain.policy import differences
+from sidecar.explain.policy import differences, overlap
 from tests.paths import ROOT
 
 SIZES = {
@@ -51,6 +51,10 @@ COUNTS = {
     "lines of an access log before its first request": source.LINES_BEFORE_REQUEST_MAX,
     "steps of all expressions for one request": clause_check.STEPS_MAX,
     "pairs of rules that have changed their order": differences.SWAPPED_PAIRS_MAX,
+    "segments of paths that are compared to find overlapping rules": overlap.STEPS_MAX,
+    "steps to compare the old and new paths of a rule, per character": (
+        overlap.COVER_STEPS_PER_CHARACTER
+    ),
 }
 
 

@@ -22,6 +22,7 @@ from dataclasses import dataclass, field
 PLAIN = (string.ascii_letters + string.digits + "/-._~!$&'()*+,:=@").encode()
 
 CACHE_MAX = 1024  # paths; a service has far fewer, and each is at most a few KiB
+STEPS_PER_BYTE = 2  # of all patterns: how long an index may prepare the results for literal paths
 
 ONE = b"*"
 REST = b"**"
@@ -70,25 +71,35 @@ class PathIndex:
 
     Args:
         patterns: The patterns of each entry.
+
+    Attributes:
+        steps: How many patterns and parts of patterns the index has looked at so far.
     """
 
-    __slots__ = ("_cache", "_literal", "_root")
+    __slots__ = ("_cache", "_literal", "_root", "_unmerged", "steps")
 
     def __init__(self, patterns: Sequence[Iterable[bytes]]) -> None:
         self._root = _Node()
         self._cache: dict[bytes, tuple[int, ...]] = {}  # results of _walk
         literal: dict[bytes, list[int]] = {}
+        self.steps = size = 0
         for index, entry in enumerate(patterns):
             for pattern in entry:
+                size += len(pattern)
                 if has_wildcard(pattern):
                     self._insert(pattern, index)
                 else:
                     literal.setdefault(pattern, []).append(index)
         # Wildcards that match a literal path are merged into its entry here, once, so that the
-        # common request costs one dictionary look-up.
-        self._literal = {
-            path: tuple(sorted({*own, *self._walk(path)})) for path, own in literal.items()
-        }
+        # common request costs one dictionary look-up. If thousands of wildcards match thousands of
+        # paths, this would take gigabytes, so `candidates` merges the remaining paths.
+        self._literal: dict[bytes, tuple[int, ...]] = {}
+        self._unmerged: dict[bytes, list[int]] = {}
+        for path, own in literal.items():
+            if self.steps <= STEPS_PER_BYTE * size:
+                self._literal[path] = tuple(sorted({*own, *self._walk(path)}))
+            else:
+                self._unmerged[path] = own
 
     def candidates(self, path: bytes) -> tuple[int, ...]:
         """Return the indexes of the entries with a matching pattern, in ascending order."""
@@ -96,7 +107,9 @@ class PathIndex:
         if matches is None:
             matches = self._cache.get(path)
         if matches is None:
-            matches = tuple(sorted(self._walk(path)))
+            found = self._walk(path)
+            found.update(self._unmerged.get(path, ()))
+            matches = tuple(sorted(found))
             if len(self._cache) >= CACHE_MAX:
                 self._cache.clear()
             self._cache[path] = matches
@@ -116,7 +129,7 @@ class PathIndex:
         if not is_plain(path):
             return set()
         matches: set[int] = set()
-        nodes = [self._root]
+        nodes, steps = [self._root], 0
         for segment in path.split(b"/")[1:]:
             for node in nodes:
                 matches.update(node.rest)
@@ -128,8 +141,10 @@ class PathIndex:
                 for key in ((segment, ONE) if segment not in (b"", ONE) else (segment,))
                 if (child := node.children.get(key)) is not None
             ]
+            steps += len(nodes)
             if not nodes:
                 break
         for node in nodes:
             matches.update(node.ends)
+        self.steps += steps + len(matches)
         return matches

@@ -31,7 +31,7 @@ from sidecar.core.rules.policy_body import (
 )
 from sidecar.explain.policy import effect
 from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of
-from sidecar.explain.policy.overlap import OverlapIndex
+from sidecar.explain.policy.overlap import OverlapIndex, RulePairs
 from sidecar.explain.policy.wording import difference_to_text, to_text
 
 SWAPPED_PAIRS_MAX = 100_000  # reversing the order of 448 rules swaps more
@@ -162,14 +162,19 @@ def _moved(
         what = f"more than {SWAPPED_PAIRS_MAX:,} pairs of rules, too many to compare"
         yield Change("order", "moved", what, "", EITHER)
         return
-    harmless = 0
+    compared, changes = RulePairs(), []
     for first, second in pairs:
         one, two = before[first], before[second]
-        swapping = effect.of_order(rules[one], rules[two])
-        harmless += swapping is NONE
+        swapping = effect.of_order(rules[one], rules[two], compared)
+        if compared.is_exhausted:
+            what = f"{len(pairs):,} pairs of rules, with too many paths to compare"
+            yield Change("order", "moved", what, "", EITHER)
+            return
         if swapping is not NONE:
-            yield Change("order", "moved", f"{one} before {two}", f"{two} before {one}", swapping)
-    if harmless:
+            orders = f"{one} before {two}", f"{two} before {one}"
+            changes.append(Change("order", "moved", *orders, swapping))
+    yield from changes
+    if harmless := len(pairs) - len(changes):
         what = f"{harmless} pairs of rules whose order changes no decision"
         yield Change("order", "moved", what, "", NONE)
 

@@ -16,7 +16,7 @@ from msgspec import UNSET, UnsetType
 
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, ValidationBody
-from sidecar.explain.policy.overlap import can_overlap, covers
+from sidecar.explain.policy.overlap import RulePairs, covers
 
 
 class Effect(Enum):
@@ -52,15 +52,15 @@ def of_adding(rule: RuleBody, *, is_contested: bool) -> Effect:
     return EITHER if _can_deny(rule) and is_contested else LOOSENS
 
 
-def of_order(first: RuleBody, second: RuleBody) -> Effect:
+def of_order(first: RuleBody, second: RuleBody, pairs: RulePairs) -> Effect:
     """Return the effect of swapping two rules, of which `first` was the earlier one."""
-    if not can_overlap(first, second):
-        return NONE
     if first.action != second.action:
-        return LOOSENS if first.action == "deny" else TIGHTENS
-    if first.action == "deny":
+        swapping = LOOSENS if first.action == "deny" else TIGHTENS
+    elif first.action == "permit" and (_can_deny(first) or _can_deny(second)):
+        swapping = EITHER
+    else:
         return NONE
-    return EITHER if _can_deny(first) or _can_deny(second) else NONE
+    return swapping if pairs.can_overlap(first, second) else NONE
 
 
 def of_matching(field: str, old: RuleBody, new: RuleBody, *, is_contested: bool) -> Effect:

@@ -1,7 +1,10 @@
 """Compare what rules match: whether two rules can match one request, and which paths cover others.
 
-Both answers are conservative: `can_overlap` returns False and `covers` returns True only if that is
+Both answers are conservative: an overlap is ruled out and `covers` returns True only if that is
 certain. Headers and expressions are ignored.
+
+Patterns whose wildcards are in different segments, such as `/*/a` and `/b/*`, have to be compared
+pair by pair. So the steps are limited, and beyond the limit the answer is the conservative one.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,7 +15,8 @@ from sidecar.core.rules.policy_body import RuleBody
 
 ONE, REST = "*", "**"
 _ANY_METHOD, _SOME_METHOD = "", "*"  # keys beside the names of methods
-_PAIRS_WITHOUT_INDEX = 64
+STEPS_MAX = 1_000_000  # of one index; a step compares one segment of two patterns
+COVER_STEPS_PER_CHARACTER = 8  # of the patterns that `covers` compares
 
 
 @dataclass(slots=True)
@@ -29,9 +33,13 @@ class OverlapIndex:
 
     Args:
         rules: The rules, each with its position, in ascending order.
+
+    Attributes:
+        steps: The steps so far. After `STEPS_MAX`, each plain pattern counts as `/**`.
     """
 
     def __init__(self, rules: Iterable[tuple[int, RuleBody]]) -> None:
+        self.steps = 0
         self._root = _Node()
         self._exact: dict[str, dict[str, int]] = {}
         for position, rule in rules:
@@ -58,7 +66,8 @@ class OverlapIndex:
         yield self._exact.get(pattern, {})
         nodes = [self._root] if _matchable(pattern) else []
         for segment in pattern.split("/")[1:]:
-            if segment == REST:
+            self.steps += len(nodes) or 1
+            if segment == REST or self.steps > STEPS_MAX:
                 yield from (node.longer for node in nodes)
                 return
             yield from (node.children[REST].ending for node in nodes if REST in node.children)
@@ -67,38 +76,45 @@ class OverlapIndex:
             else:
                 keys = (segment, ONE) if segment else (segment,)
                 nodes = [node.children[k] for node in nodes for k in keys if k in node.children]
+        self.steps += len(nodes)
         yield from (node.ending for node in nodes)
 
 
-def can_overlap(one: RuleBody, two: RuleBody) -> bool:
-    """Return whether both rules match some common method and path."""
-    if len(one.paths) * len(two.paths) > _PAIRS_WITHOUT_INDEX:
-        return OverlapIndex([(0, one)]).last_position(two) == 0
-    methods = not one.methods or not two.methods or bool({*one.methods} & {*two.methods})
-    return methods and any(_overlap(left, right) for left in one.paths for right in two.paths)
+class RulePairs:
+    """Compares pairs of the rules of one policy, and indexes each rule at most once."""
+
+    def __init__(self) -> None:
+        self._indexes: dict[str, OverlapIndex] = {}
+        self._steps = 0
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether all comparisons together have taken more than `STEPS_MAX` steps."""
+        return self._steps > STEPS_MAX
+
+    def can_overlap(self, one: RuleBody, two: RuleBody) -> bool:
+        """Return whether both rules may match some common method and path."""
+        small, large = (one, two) if len(one.paths) <= len(two.paths) else (two, one)
+        if large.name not in self._indexes:
+            self._indexes[large.name] = OverlapIndex([(0, large)])
+        index = self._indexes[large.name]
+        steps_before = index.steps
+        found = index.last_position(small) == 0
+        self._steps += index.steps - steps_before
+        return found
 
 
 def covers(wide: Sequence[str], narrow: Sequence[str]) -> bool:
     """Return whether the patterns `wide` match each path that the patterns `narrow` match."""
-    others = {*narrow} - {*wide}
-    index = PathIndex([[outer.encode()] for outer in wide] if others else [])
+    others = sorted({*narrow} - {*wide})
+    wildcards = [outer for outer in wide if ONE in outer] if others else []
+    index = PathIndex([[outer.encode()] for outer in wildcards])
+    steps_max = COVER_STEPS_PER_CHARACTER * sum(map(len, (*wide, *others)))
     return all(
-        any(_covers(wide[found], inner) for found in index.candidates(inner.encode()))
+        index.steps <= steps_max
+        and any(_covers(wildcards[found], inner) for found in index.candidates(inner.encode()))
         for inner in others
     )
-
-
-def _overlap(left: str, right: str) -> bool:
-    if left == right:
-        return True
-    if not (_matchable(left) and _matchable(right)):
-        return False
-    for one, two in zip(left.split("/")[1:], right.split("/")[1:], strict=False):
-        if REST in (one, two):
-            return True
-        if not (one == two or (one == ONE and two) or (two == ONE and one)):
-            return False
-    return left.count("/") == right.count("/")
 
 
 def _covers(outer: str, inner: str) -> bool:

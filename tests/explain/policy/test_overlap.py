@@ -4,9 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.core.rules.path_patterns import PathIndex, problem
+from sidecar.core.rules.path_patterns import PathIndex, is_plain, problem
 from sidecar.core.rules.policy_body import RuleBody
-from sidecar.explain.policy.overlap import OverlapIndex, can_overlap, covers
+from sidecar.explain.policy import overlap
+from sidecar.explain.policy.overlap import OverlapIndex, RulePairs, covers
 
 segments = st.sampled_from(["a", "b", "*", "", "a;x"])
 patterns = (
@@ -27,14 +28,42 @@ def rule(*paths: str, methods: tuple[str, ...] = ()) -> RuleBody:
     return RuleBody("r", "permit", methods, paths, (), "cut")
 
 
+def can_overlap(one: RuleBody, two: RuleBody) -> bool:
+    return RulePairs().can_overlap(one, two)
+
+
+def have_common_request(one: RuleBody, two: RuleBody) -> bool:
+    """Compare each pair of patterns, without an index."""
+    methods = not one.methods or not two.methods or bool({*one.methods} & {*two.methods})
+    return methods and any(have_common_path(a, b) for a in one.paths for b in two.paths)
+
+
+def have_common_path(left: str, right: str) -> bool:
+    if not (is_plain(left.encode()) and is_plain(right.encode())):
+        return left == right
+    for one, two in zip(left.split("/"), right.split("/"), strict=False):
+        if "**" in (one, two):
+            return True
+        if not (one == two or (one == "*" and two) or (two == "*" and one)):
+            return False
+    return left.count("/") == right.count("/")
+
+
 methods = st.sampled_from([(), ("GET",), ("PUT",), ("GET", "PUT")])
 rules = st.builds(lambda one, two, some: rule(one, two, methods=some), patterns, patterns, methods)
 
 
 @given(st.lists(rules, max_size=4), rules)
 def test_the_index_finds_the_same_last_rule_as_comparing_each(listed, one) -> None:
-    found = [at for at, other in enumerate(listed) if can_overlap(other, one)]
+    found = [at for at, other in enumerate(listed) if have_common_request(other, one)]
     assert OverlapIndex(enumerate(listed)).last_position(one) == max(found, default=-1)
+
+
+@given(st.lists(rules, max_size=4), rules, st.integers(0, 6))
+def test_an_index_without_steps_left_misses_no_overlap(listed, one, steps_left) -> None:
+    exact, tired = OverlapIndex(enumerate(listed)), OverlapIndex(enumerate(listed))
+    tired.steps = overlap.STEPS_MAX - steps_left
+    assert tired.last_position(one) >= exact.last_position(one)
 
 
 @given(patterns, patterns, paths)
