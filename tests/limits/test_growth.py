@@ -145,6 +145,20 @@ def test_measuring_coverage_grows_like_the_rules_and_their_cases(tmp_path):
     assert counted[2] < 10 * counted[1]
 
 
+def test_the_diff_of_a_policy_with_a_change_in_each_rule_grows_like_its_rules(tmp_path):
+    def measure():
+        with pytest.raises(SystemExit) as ended:
+            main(["policy", "fmt", "--diff", str(tmp_path / "policy.yaml")])
+        assert ended.value.code == console.DIFFERENT
+
+    counted = []
+    for rules in (2, 50, 500):  # the first run imports modules
+        note = " # " + "long enough for the parser in C " * 10
+        (tmp_path / "policy.yaml").write_text(policies.policy(rules, note=note))
+        counted.append(calls(measure))
+    assert counted[2] < GROWTH_MAX * counted[1]
+
+
 def test_both_parsers_lead_to_the_same_formatted_text(monkeypatch):
     """Large files are read by the parser in C."""
     text = (ROOT / "policies" / "openai.yaml").read_text()

@@ -1,6 +1,5 @@
 """`epochgate policy fmt` formats manifests; `epochgate policy schema` prints their schemas."""
 
-import difflib
 import shlex
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from sidecar.cli.manifests.schema import KINDS, file_name
 from sidecar.cli.manifests.schema import schema as json_schema
 from sidecar.cli.options.common_options import EXISTING_PATH, Word
 from sidecar.cli.output import console
+from sidecar.cli.policy.formatter import line_diff
 from sidecar.cli.policy.formatter.formatter import UnformattableError, format_manifest
 from sidecar.config import yaml_document
 from sidecar.config.problem import ConfigError, Problem
@@ -117,6 +117,4 @@ def _formatted(file: Path) -> str:
 
 
 def _difference(file: Path, new: str) -> str:
-    old = _text(file).splitlines(keepends=True)
-    lines = difflib.unified_diff(old, new.splitlines(keepends=True), str(file), f"{file} (fmt)")
-    return "".join(lines)
+    return line_diff.unified(_text(file), new, str(file), f"{file} (fmt)")
