@@ -4,8 +4,8 @@ import asyncio
 import atexit
 import shutil
 import tempfile
-from collections.abc import Iterable
-from functools import cache
+from collections.abc import Awaitable, Callable, Iterable
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +26,7 @@ from tests.fuzz.exchanges import pieces_of
 RECORDS, SIGNED = 6, 4
 REPLY_MAX_BYTES = 512
 LINE_MAX_BYTES = 256
+VALUE_MAX_BYTES = 8
 
 
 def temporary_folder() -> Path:
@@ -142,7 +143,21 @@ def check_resp(data: bytes) -> None:
     assert all(size <= REPLY_MAX_BYTES for size in sizes)
 
 
-async def _replies(pieces: Iterable[bytes]) -> tuple[list[Reply], PeerFault]:
+def check_resp_of_pods(data: bytes) -> None:
+    """Check replies with what pods have written: no value above the limit is kept."""
+    read = partial(ReplyReader.read_any, value_max_bytes=VALUE_MAX_BYTES)
+    whole, *cut = [_loop().run_until_complete(_replies(way, read)) for way in pieces_of(data)]
+    assert all(whole == other for other in cut)
+    waiting = [*whole[0]]
+    while waiting:
+        value = waiting.pop()
+        waiting += value if isinstance(value, list) else ()
+        assert not isinstance(value, bytes) or len(value) <= VALUE_MAX_BYTES
+
+
+async def _replies(
+    pieces: Iterable[bytes], read: Callable[[ReplyReader], Awaitable[Any]] = ReplyReader.read
+) -> tuple[list[Any], PeerFault]:
     stream = asyncio.StreamReader(limit=LINE_MAX_BYTES)
     parser = ReplyReader(stream)
     found: list[Reply] = []
@@ -159,7 +174,7 @@ async def _replies(pieces: Iterable[bytes]) -> tuple[list[Reply], PeerFault]:
         try:
             while True:
                 parser.limit(REPLY_MAX_BYTES)
-                found.append(await parser.read())
+                found.append(await read(parser))
         except PeerError as error:
             assert error.detail
             fault = error.fault

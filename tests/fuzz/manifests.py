@@ -6,6 +6,7 @@ from pathlib import Path
 
 from sidecar import saved_text
 from sidecar.cli.check import inventory
+from sidecar.cli.check.proxies import directives
 from sidecar.cli.check.proxies import documents as proxy_documents
 from sidecar.cli.inject import documents
 from sidecar.cli.manifests import loader, manifest
@@ -77,6 +78,14 @@ def check_kubernetes(data: bytes) -> None:
     with suppress(ValueError):
         inventory.parse(text)
     proxy_documents.parse(proxy_documents.Text("input", "input", text))
+
+
+def check_directives(data: bytes) -> None:
+    """Check the readers of nginx.conf and the Caddyfile: they raise nothing."""
+    text = proxy_documents.Text("input", "input", data.decode(errors="replace"))
+    for parse in (directives.parse_nginx, directives.parse_caddyfile):
+        if (root := parse(text)) is not None:
+            assert all(isinstance(one.name, str) for one in root.walk())
 
 
 def check_access_log(data: bytes) -> None:

@@ -19,7 +19,7 @@ from sidecar.core.peers import high_water_marks
 from tests import builders, covering
 from tests.cli.written import POLICY, ROUTES
 from tests.config.builders import AUTHORITY, SIDECAR
-from tests.fuzz import evidence, exchanges, files, manifests, objects, pods
+from tests.fuzz import evidence, exchanges, files, manifests, messages, objects, pods
 from tests.fuzz.objects import EPOCH, TRUST
 
 Words = tuple[bytes, ...]
@@ -187,6 +187,9 @@ RESP_SEEDS = (
     b"*3\r\n$1\r\na\r\n:-5\r\n$-1\r\n",
     b"*-1\r\n*0\r\n-WRONGTYPE x\r\n",
 )
+SCAN_REPLY = b"*2\r\n$1\r\n0\r\n*2\r\n$9\r\ntoo long!\r\n-NOPERM x\r\n"
+DIRECTIVES = b'# a\nserver {\n  location /a { set $b "${c} \\" }"; }\n  respond `d` {\n  }\n}\n'
+LINES = (*JSON, b"\n", b"\n\n", b"\\n", b"old ", b"index ", b"A" * 43 + b"=")
 
 TARGETS: dict[str, Target] = {
     "request": Target(exchanges.check_requests, lambda: list(REQUESTS), HTTP, 768),
@@ -229,4 +232,16 @@ TARGETS: dict[str, Target] = {
         100,
     ),
     "resp": Target(files.check_resp, lambda: list(RESP_SEEDS), RESP, 512, 600),
+    "resp-pods": Target(
+        files.check_resp_of_pods, lambda: [*RESP_SEEDS, SCAN_REPLY], RESP, 512, 100
+    ),
+    "model": Target(messages.check_model, lambda: list(messages.BODIES), JSON, 512, 200),
+    "parent": Target(messages.check_parent, lambda: [messages.TOKEN], (b".", b"deny"), 256, 200),
+    "upload": Target(messages.check_upload, lambda: [messages.upload_seed()], LINES, 4096, 100),
+    "witness": Target(messages.check_witness, lambda: [messages.witness_seed()], LINES, 1024, 200),
+    "bundle": Target(messages.check_bundle, lambda: [messages.bundle_seed()], LINES, 4096, 200),
+    "certificate": Target(
+        messages.check_certificate, lambda: [messages.certificate_seed()], (b"\x30\x82",), 1024, 200
+    ),
+    "directives": Target(manifests.check_directives, lambda: [DIRECTIVES], YAML, 4096, 200),
 }

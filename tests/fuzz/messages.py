@@ -1,0 +1,124 @@
+"""Checks for parts of requests, and for what sidecars send to witnesses and the log store."""
+
+import json
+import ssl
+from contextlib import suppress
+from functools import cache
+
+import trustme
+
+from sidecar.audit.format import checkpoints, upload
+from sidecar.core import envelope
+from sidecar.core.log import merkle, proof_bundle, tlog_proof, tlog_witness
+from sidecar.core.log.checkpoint import Checkpoint
+from sidecar.core.log.note import NoteKey
+from sidecar.core.objects import report
+from sidecar.core.request import model_in_body, parent_decision
+from sidecar.telemetry import certificates
+from tests.audit.journals import INSTANCE, SIGNER
+from tests.builders import NOW
+from tests.fuzz import files
+from tests.fuzz.exchanges import pieces_of
+from tests.fuzz.objects import accepted
+
+BODIES = (
+    b'{"model": "small", "messages": [{"model": "x", "content": "a \\" , ]"}], "n": 1.5e3}',
+    b'{"a": [[], {}], "mod\\u0065l": "b"}',
+)
+TOKENS = parent_decision.DecisionTokens([bytes(parent_decision.KEY_BYTES)], 0)
+TOKEN = TOKENS.make("0123456789abcdef-7", "permit", NOW)
+KEY = NoteKey(f"epochgate/test/{report.instance_name('chat', SIGNER.key_id)}", SIGNER.public)
+
+
+def check_model(data: bytes) -> None:
+    """Check a body: a known model is the one that `json` finds, however the body is cut."""
+    part_bytes, model_in_body.PART_BYTES = model_in_body.PART_BYTES, 16
+    try:
+        models = {_scan(pieces) for pieces in pieces_of(data)}
+    finally:
+        model_in_body.PART_BYTES = part_bytes
+    model = model_in_body.parse_model(data)
+    assert models == {model}
+    if model:
+        assert json.loads(data, parse_int=str)["model"].encode() == model
+
+
+def _scan(pieces: list[bytes]) -> bytes:
+    scanner = model_in_body.ModelScanner()
+    for piece in pieces:
+        scanner.feed(piece)
+    scanner.end()
+    return scanner.model
+
+
+def check_parent(data: bytes) -> None:
+    """Check the token of a parent decision: only the genuine one counts."""
+    claim = TOKENS.read_claim([(parent_decision.HEADER, data)], NOW)
+    assert (claim != parent_decision.FALSE_CLAIM) == (data == TOKEN)
+
+
+@cache
+def _log() -> tuple[bytes, bytes]:
+    """Return the only record of a log, and its signed checkpoint."""
+    line = files.journal_seed().split(b"\n")[0]
+    line = line.replace(b'"%b"' % INSTANCE.encode(), b'"%b"' % KEY.name.encode())
+    signed = checkpoints.sign_checkpoint(Checkpoint(KEY.name, 1, merkle.leaf_hash(line)), SIGNER)
+    return line, signed.encode()
+
+
+def upload_seed() -> bytes:
+    """Return the signed part of a request to the log store."""
+    line, signed = _log()
+    header = upload.Header(1, str(KEY), "chat", "pod", (0,), signed.decode())
+    return upload.encode(header, [line], SIGNER).partition(b"\n")[2]
+
+
+def check_upload(data: bytes) -> None:
+    """Check a request to the log store without a signature, and with that of a stolen pod."""
+    assert accepted(lambda: upload.open_upload(data)) is None
+    signature = SIGNER.sign(envelope.pae(upload.CONTENT_TYPE, data)).hex().encode()
+    opened = accepted(lambda: upload.open_upload(signature + b"\n" + data))
+    assert opened is not None or data != upload_seed()
+    assert opened is None or (opened.checkpoint.size == 1 and "/" not in opened.name)
+
+
+def witness_seed() -> bytes:
+    """Return a request to cosign the first checkpoint of a log."""
+    return tlog_witness.encode_request(0, [], _log()[1])
+
+
+def check_witness(data: bytes) -> None:
+    """Check a request to a witness: only the signed checkpoint would be cosigned."""
+    accepted(lambda: tlog_witness.parse_size(data))
+    asked = accepted(lambda: tlog_witness.parse_request(data))
+    if asked is None or tlog_witness.check_submission(asked, KEY, None) is not None:
+        assert data != witness_seed()
+    else:
+        assert asked.checkpoint.root == merkle.leaf_hash(_log()[0])
+
+
+def bundle_seed() -> bytes:
+    """Return a file of `proof get`."""
+    line, signed = _log()
+    return proof_bundle.make(line, tlog_proof.TlogProof(0, (), signed))
+
+
+def check_bundle(data: bytes) -> None:
+    """Check a file of `proof get`: it proves no other record than the signed one."""
+    bundle = accepted(lambda: proof_bundle.parse(data))
+    if bundle is None or accepted(lambda: proof_bundle.check(bundle, {KEY.name: KEY})) is None:
+        assert data != bundle_seed()
+    else:
+        assert bundle.raw == _log()[0]
+
+
+@cache
+def certificate_seed() -> bytes:
+    """Return a certificate in DER."""
+    return ssl.PEM_cert_to_DER_cert(trustme.CA().cert_pem.bytes().decode())
+
+
+def check_certificate(data: bytes) -> None:
+    """Check the certificate of a server: reading its dates raises only ValueError."""
+    with suppress(ValueError):
+        certificates.parse_validity(data)
