@@ -15,8 +15,9 @@ _NGINX = re.compile(
     re.DOTALL,
 )  # fmt: skip
 # In a Caddyfile a brace opens or closes only if it stands alone; `{uri}` is a placeholder.
+# A here document without its end takes the rest, so that the rest is searched only once.
 _CADDY = re.compile(
-    r"\#[^\n]*|\\\n|" + _QUOTED.format(other=r"`[^`]*`|<<(?P<end>\w+)\n.*?(?P=end)")
+    r"\#[^\n]*|\\\n|" + _QUOTED.format(other=r"`[^`]*`|<<(?P<end>\w+)\n.*?(?:(?P=end)|\Z)")
     + r"|(?P<mark>\n|[{}](?!\S))|(?P<word>\S+)",
     re.DOTALL,
 )  # fmt: skip

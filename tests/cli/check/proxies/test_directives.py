@@ -16,3 +16,9 @@ def test_placeholders_and_here_documents_of_caddy_hide_braces():
     places, texts = zip(*read(parse_caddyfile, content), strict=True)
     assert places == ("f:1", "f:2", "f:5")
     assert texts[2] == "c d"
+
+
+def test_a_here_document_without_its_end_takes_the_rest_of_the_file():
+    """Otherwise, each of many such lines would search the whole file."""
+    content = "".join(f"respond <<END{number}X\n" for number in range(3))
+    assert parse_caddyfile(Text("file", "file", f"site {{\n{content}}}\n")) is None
