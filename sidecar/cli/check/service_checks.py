@@ -10,7 +10,6 @@ from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.http_client import is_this_machine
 from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.fleet import run_command
 from sidecar.cli.output import console
 from sidecar.config.traffic import Address
 from sidecar.core import canonical
@@ -133,6 +132,8 @@ def _is_intercepted(deployment: Deployment, port: int) -> bool:
 def _interception(deployment: Deployment, port: int) -> Finding:
     assert deployment.files.sidecar_file is not None
     file = str(deployment.files.sidecar_file.absolute())
+    from sidecar.cli.local_fleet.fleet import run_command  # noqa: PLC0415 (slow to import)
+
     done = run_command(Path("/"), "intercept", "check", "--config", file)
     if done.status == console.OK:
         return Finding("ok", f"nftables rules keep clients from reaching port {port} directly")

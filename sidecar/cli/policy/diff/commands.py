@@ -6,7 +6,6 @@ from pathlib import Path
 import click
 
 from sidecar.cli.epoch.entries import for_option
-from sidecar.cli.epoch.in_force import read_in_force
 from sidecar.cli.manifests.loader import load_policy
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
@@ -59,6 +58,8 @@ def diff(
     Exit status 83: the policies differ.
     """
     if for_service is not None and new is None:
+        from sidecar.cli.epoch.in_force import read_in_force  # noqa: PLC0415 (slow to import)
+
         raws = read_in_force(options, for_service).policy, load_policy(old)
     elif for_service is None and new is not None:
         raws = load_policy(old), load_policy(new)
