@@ -1,6 +1,7 @@
 """Measure refusals of excessive input, and how the CPU time of commands grows with their input."""
 
 import contextlib
+import gc
 import io
 import os
 import re
@@ -16,6 +17,7 @@ from pathlib import Path
 import click
 
 from benchmarks import audit_report, figures, machine
+from benchmarks.progress import Progress
 from sidecar.cli import main as command_line
 from sidecar.cli.output import console
 from sidecar.core.objects.trust import Role
@@ -27,6 +29,7 @@ from tests.paths import ROOT
 from tests.valkey import ValkeyServer
 
 PEERS = 3
+REFUSAL_S, GROWTH_S = 0.5, 1.3  # what one step is expected to take
 MEMORY_MAX_BYTES = 10**9  # stops a command that reads a device without a limit
 _CANDIDATE = "--candidate policy.yaml --routes routes.yaml"
 _SIGNED = "--governance state --trust state-trust.json"
@@ -69,16 +72,21 @@ def run(rounds: int, rules: int, records: int, folder: Path) -> dict[str, object
         click.echo("limits: writing policies and logs", err=True)
         usual = _Workspace(scratch / "usual", rules, records, stack)
         large = _Workspace(scratch / "large", TIMES * rules, TIMES * records, stack)
+        progress = Progress(rounds * (len(EXCESSES) * REFUSAL_S + len(COMMANDS) * GROWTH_S))
         for number in range(1, rounds + 1):
-            click.echo(f"limits: round {number} of {rounds}", err=True)
-            found = _refusals(scratch)
+            label = f"limits: round {number} of {rounds}"
+            found = _refusals(scratch, progress, label)
             for title in (DIFF, FMT):
                 seconds = _process(COMMANDS[title].split(), large.folder)[0]
-                found[f"{title}, {TIMES * rules:,} rules: ms"] = 1000 * seconds
+                found[f"{title}, {TIMES * rules:,} rules: CPU, ms"] = 1000 * seconds
+            ratios = {}
             for title in COMMANDS:
-                usual_s = min(usual.cpu_s(title), usual.cpu_s(title))  # the first run imports
-                found[f"ratio: {title}"] = large.cpu_s(title) / usual_s
-            measured.append(found)
+                progress.step(f"{label}: growth of {title}", GROWTH_S)
+                usual.cpu_s(title)  # the first run imports
+                usual_s, large_s = usual.cpu_s(title), large.cpu_s(title)
+                # The speed of a shared machine changes, so the short run is also repeated after.
+                ratios[f"ratio: {title}"] = 2 * large_s / (usual_s + usual.cpu_s(title))
+            measured.append({**found, "largest ratio": max(ratios.values()), **ratios})
     return figures.save(
         "limits", folder, measured,
         versions=machine.versions(), load={"before": before, "after": machine.load()},
@@ -122,6 +130,7 @@ class _Workspace:
             contextlib.chdir(self.folder), contextlib.redirect_stdout(output),
             contextlib.redirect_stderr(output),
         ):  # fmt: skip
+            gc.collect()  # the garbage of the previous command
             began_s = time.process_time()
             try:
                 command_line.main(words + (self._peers if words[0] == "epoch" else []))
@@ -132,27 +141,27 @@ class _Workspace:
             return time.process_time() - began_s
 
 
-def _refusals(scratch: Path) -> dict[str, float]:
+def _refusals(scratch: Path, progress: Progress, label: str) -> dict[str, float]:
     measured = {}
     for name, excess in EXCESSES.items():
         with tempfile.TemporaryDirectory(dir=scratch) as folder:
             seconds, peak_mb, printed = _process(excess.prepare(Path(folder)), Path(folder))
         if excess.message not in " ".join(printed.split()):
             raise click.ClickException(f"{name}: was not refused: {printed[-500:]}")
-        click.echo(f"  {seconds:5.2f} s {peak_mb:4.0f} MB  {name}", err=True)
+        progress.step(f"{label}: {seconds:.2f} s, {peak_mb:.0f} MB for {name}", REFUSAL_S)
         measured[name] = seconds, peak_mb
     return {
-        "slowest refusal: ms": 1000 * max(seconds for seconds, _ in measured.values()),
+        "slowest refusal: CPU, ms": 1000 * max(seconds for seconds, _ in measured.values()),
         "largest refusal: peak memory, MB": max(peak_mb for _, peak_mb in measured.values()),
     }
 
 
 def _process(words: Sequence[str], folder: Path) -> tuple[float, float, str]:
-    """Return the seconds, the peak memory in MB and the output of `epochgate` as a process.
+    """Return the CPU seconds, the peak memory in MB and the output of `epochgate` as a process.
 
     The memory is sampled, because the figure of wait(2) includes that of this process.
     """
-    began, peak_kib = time.monotonic(), 0
+    before, peak_kib = resource.getrusage(resource.RUSAGE_CHILDREN), 0
     with tempfile.TemporaryFile("w+") as output:
         with subprocess.Popen(
             [sys.executable, "-m", "sidecar", *words], cwd=folder, stdout=output, stderr=output,
@@ -162,7 +171,8 @@ def _process(words: Sequence[str], folder: Path) -> tuple[float, float, str]:
             while child.poll() is None:
                 status = Path(f"/proc/{child.pid}/status").read_text()
                 peak_kib = max([peak_kib, *map(int, re.findall(r"VmHWM:\s+(\d+) kB", status))])
-                time.sleep(0.002)
-        seconds = time.monotonic() - began
+                time.sleep(0.005)
+        after = resource.getrusage(resource.RUSAGE_CHILDREN)
+        seconds = after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
         output.seek(0)
         return seconds, peak_kib * 1024 / 1e6, output.read()

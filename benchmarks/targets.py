@@ -120,6 +120,16 @@ WANTED = (
            "slowest search, ms"),
     Wanted(18, "size of all pages of the console, uncompressed", "KB", 200, 150, "console",
            "size of all pages, KB"),
+    Wanted(19, "CPU time of the slowest refusal of excessive input", "ms", 1000, 500, "limits",
+           "slowest refusal: CPU, ms"),
+    Wanted(19, "memory of the largest refusal", "MB", 200, 100, "limits",
+           "largest refusal: peak memory, MB"),
+    Wanted(19, "CPU time of `policy diff` for 3,900 rules", "ms", 1000, 500, "limits",
+           "`policy diff`, one rule changed, 3,900 rules: CPU, ms"),
+    Wanted(19, "CPU time of `policy fmt` for 3,900 rules", "ms", 1000, 500, "limits",
+           "`policy fmt`, 3,900 rules: CPU, ms"),
+    Wanted(19, "largest growth of a command's CPU time with ten times the input", TIMES, 12, 10,
+           "limits", "largest ratio"),
 )  # fmt: skip
 
 

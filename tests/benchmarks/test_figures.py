@@ -64,4 +64,4 @@ def test_a_target_takes_the_median_of_its_figure_in_its_unit() -> None:
 
 
 def test_targets_1_to_11_13_to_15_17_and_18_are_all_there() -> None:
-    assert {one.number for one in targets.WANTED} == {*range(1, 12), 13, 14, 15, 17, 18}
+    assert {one.number for one in targets.WANTED} == {*range(1, 12), 13, 14, 15, 17, 18, 19}
