@@ -5,6 +5,7 @@ import re
 from sidecar import bounded_read
 from sidecar.audit_report.filing import stored
 from sidecar.audit_report.logs import remembered
+from sidecar.authority import fleet as command_reads
 from sidecar.authority.instances import day_list
 from sidecar.bounded_read import Limit, show_size
 from sidecar.cli import proof, status
@@ -13,6 +14,8 @@ from sidecar.cli.policy.replay.access_log import source
 from sidecar.config import problem, yaml_document
 from sidecar.config.as_written import yaml_limits
 from sidecar.core import canonical
+from sidecar.core.issuer import fleet
+from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_reads
 from sidecar.core.log import note, record
 from sidecar.core.objects import beat, epoch, halt, report, trust
 from sidecar.core.rules import clause_check, policy, profile, routes
@@ -37,6 +40,9 @@ SIZES = {
     "a checkpoint": note.MAX_BYTES,
     "an audit record": record.MAX_BYTES,
     "a line in a pipe, a device or a compressed file": log_files.LINE_MAX_BYTES,
+    "a value that a pod has written": batches.VALUE_MAX_BYTES,
+    "the reply to one batch of reads": batches.REPORTS_MAX_BYTES,
+    "the reply to one search for names": pod_reads.SCAN_MAX_BYTES,
 }
 COUNTS = {
     "levels of YAML": yaml_limits.DEPTH_MAX,
@@ -55,6 +61,13 @@ COUNTS = {
     "steps to compare the old and new paths of a rule, per character": (
         overlap.COVER_STEPS_PER_CHARACTER
     ),
+    "instances of a domain": fleet.INSTANCES_MAX,
+    "new reports that an authority verifies for one beat": fleet.NEW_MAX,
+    "new reports of one peer that a command verifies in one read": command_reads.VERIFIED_MAX,
+    "batches of one search in one read": fleet_reader.BATCHES_MAX,
+    "fields of a crowded hash `reports` in one read": hash_reads.SAMPLE_FIELDS,
+    "fields of the hash `heads` in one cleanup": head_cleanup.SAMPLE_FIELDS,
+    "fields of the hash `heads`": head_cleanup.HEADS_MAX,
 }
 
 
