@@ -22,6 +22,7 @@ from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Progress, ReportError, Request
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_FOLDER, text_output_option
 from sidecar.cli.options.governance_options import GovernanceOptions, governance_options
+from sidecar.cli.options.peer_options import find_trust_file
 from sidecar.cli.options.period_options import period_options
 from sidecar.cli.options.remembered_options import (
     RememberedOptions,
@@ -31,7 +32,6 @@ from sidecar.cli.options.remembered_options import (
 from sidecar.cli.options.subject_options import subject_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
-from sidecar.config import read
 from sidecar.core.instant import NS_PER_MS
 
 EXAMPLES = """\b
@@ -131,9 +131,8 @@ def _inputs(
     logs: tuple[Path, ...], governance: GovernanceOptions, remembered: RememberedOptions,
     conformance: Path | None,
 ) -> Inputs:  # fmt: skip
-    trust_file, config = governance.trust_file, remembered.config
-    if trust_file is None and config is not None:
-        trust_file = read.read_authority(config, os.environ, files=False).config.trust_file
+    config = remembered.config
+    trust_file = find_trust_file(governance.trust_file, config)
     GovernanceOptions(governance.folders, trust_file).check()
     remembered.read_files()
     return Inputs(

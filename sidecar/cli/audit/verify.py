@@ -1,6 +1,5 @@
 """`epochgate audit verify`: check that logs are unchanged, and complete for a period."""
 
-import os
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -25,11 +24,11 @@ from sidecar.cli.options.journal_options import (
     read_log_keys,
     read_stored_key,
 )
+from sidecar.cli.options.peer_options import find_trust_file
 from sidecar.cli.options.period_options import period_options
 from sidecar.cli.options.remembered_options import RememberedOptions, remembered_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
-from sidecar.config import read
 from sidecar.core.log.note import NoteKey
 
 EXAMPLES = """\b
@@ -89,9 +88,8 @@ def verify(
     context = click.get_current_context()
     is_asked = ParameterSource.COMMANDLINE in map(context.get_parameter_source, _QUESTIONS)
     log_keys = read_log_keys(keys, key_file)
-    if governance.trust_file is None and remembered.config is not None:
-        config = read.read_authority(remembered.config, os.environ, files=False).config
-        governance = replace(governance, trust_file=config.trust_file)
+    trust_file = find_trust_file(governance.trust_file, remembered.config)
+    governance = replace(governance, trust_file=trust_file)
     # These come first, so that the logs of a running fleet are at least as new.
     recorded, known = governance.load(period), remembered.read()
     can_miss = bool(known) or len(log_keys) > 1 or (is_asked and bool(governance.folders))

@@ -1,6 +1,5 @@
 """Read earlier epochs and the files that they name, from the peers or from governance folders."""
 
-import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -16,10 +15,9 @@ from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.fleet_status import other_deployment
 from sidecar.cli.options.common_options import EXISTING_FOLDER
-from sidecar.cli.options.peer_options import PeerOptions
+from sidecar.cli.options.peer_options import PeerOptions, find_trust_file
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.config import read
 from sidecar.core import envelope
 from sidecar.core.log.record import DecisionRecord
 from sidecar.core.objects import services, signers
@@ -193,12 +191,9 @@ def _read_folders(options: PeerOptions, folders: Sequence[Path], select: _Select
 
 
 def _trust_file(options: PeerOptions, reports: Sequence[Path]) -> Path | None:
-    if options.trust_file is not None:
-        return options.trust_file
-    if options.config is not None:
-        return read.read_authority(options.config, os.environ, files=False).config.trust_file
-    if not reports:
-        return None
+    trust_file = find_trust_file(options.trust_file, options.config)
+    if trust_file is not None or not reports:
+        return trust_file
     note = "note: the trust document is that of the report; to check with your own, use --trust"
     console.print_text(note, err=True)
     return reports[0] / "trust.json"

@@ -1,6 +1,5 @@
 """`epochgate halts`: list halts with their clears and signers, and what they did in audit logs."""
 
-import os
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
@@ -19,11 +18,10 @@ from sidecar.cli.halt import delivery, stop_output
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
 from sidecar.cli.options.governance_options import GOVERNANCE, GovernanceOptions
 from sidecar.cli.options.journal_options import progress_reporter, read_stored_key
-from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, peer_options
+from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, find_trust_file, peer_options
 from sidecar.cli.options.period_options import period_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
-from sidecar.config import read
 from sidecar.core.log.record import Record
 
 EXAMPLE = """\b
@@ -60,7 +58,8 @@ def halts(
     """
     catalog, faults = Catalog(), list[str]()
     if governance_folders:
-        governance = GovernanceOptions(governance_folders, _trust_file(options)).load(period)
+        trust_file = find_trust_file(options.trust_file, options.config)
+        governance = GovernanceOptions(governance_folders, trust_file).load(period)
         add_history(catalog, governance.history, period)
         faults += governance.faults
     elif options.config or options.peers or not logs:
@@ -80,12 +79,6 @@ def halts(
         for fault in faults[:-1]:
             console.print_text(f"error: halts: {fault}", err=True)
         raise CliError(f"halts: {faults[-1]}", console.VERIFICATION_FAILED)
-
-
-def _trust_file(options: PeerOptions) -> Path | None:
-    if options.trust_file is None and options.config is not None:
-        return read.read_authority(options.config, os.environ, files=False).config.trust_file
-    return options.trust_file
 
 
 def _add_from_peers(catalog: Catalog, target: PeerTarget) -> None:

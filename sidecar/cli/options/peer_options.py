@@ -96,6 +96,13 @@ class PeerOptions:
         return PeerTarget(load_trust(self.trust_file), addresses)
 
 
+def find_trust_file(trust_file: Path | None, config: Path | None) -> Path | None:
+    """Return the value of `--trust`, or else the trust file that `--config` names, or None."""
+    if trust_file is None and config is not None:
+        return read.read_authority(config, os.environ, files=False).config.trust_file
+    return trust_file
+
+
 def peer_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add --trust, --config and --peer, passed as one `PeerOptions` named `options`."""
 

@@ -4,7 +4,6 @@
 private key, and refuses a document that sidecars would not accept.
 """
 
-import os
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -21,6 +20,7 @@ from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import (
     PeerOptions,
     PeerTarget,
+    find_trust_file,
     load_keys,
     load_trust,
     peer_options,
@@ -30,7 +30,6 @@ from sidecar.cli.output import console, questions, trust_document
 from sidecar.cli.output.console import CliError
 from sidecar.cli.trust import document_files, effects, fleet_view, next_steps, old_readers, preview
 from sidecar.cli.trust.document_files import read_draft
-from sidecar.config import read
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.trust import Trust
@@ -286,10 +285,9 @@ def _update_file(
     options: PeerOptions, pinned: Trust, change: effects.Change, source: Path, *, update: bool
 ) -> str:
     """Write the new version to the trust file if processes can start with it; return a line."""
-    path, after, view = options.trust_file, change.after, change.view
-    if path is None:
-        assert options.config is not None, "it named the peers"
-        path = read.read_authority(options.config, os.environ, files=False).config.trust_file
+    after, view = change.after, change.view
+    path = find_trust_file(options.trust_file, options.config)
+    assert path is not None, "the options have named the pinned document"
     stays = f"{path} still has version {pinned.version}."
     copy = shlex.join(["cp", str(source), str(path)])
     if view is None or effects.unreadable_orders(view.orders, after, change.now):
