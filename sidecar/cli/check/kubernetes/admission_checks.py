@@ -3,7 +3,9 @@
 import hashlib
 import json
 import re
+from collections import defaultdict
 from collections.abc import Iterator
+from functools import cached_property
 
 from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.check.inventory import Document, Inventory, table_at, text_at
@@ -95,7 +97,7 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
     defined = Namespaces(inventory).defined.values()
     config = installation.find(inventory).template.annotations[installation.CONFIG_ANNOTATION]
     needed = set(_CREDENTIAL_FILE.findall(config))
-    sound = []
+    sound, contents = [], _Contents(inventory)
     for namespace in defined:
         name, value = namespace.name, namespace.labels.get(names.GATE_LABEL)
         if value is None:
@@ -107,7 +109,7 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
                 f"Give the label the value {names.GATE_REQUIRED}, or remove it.",
             ))  # fmt: skip
         elif inventory.has_cluster and "secrets" not in inventory.unread_resources:
-            problems += _missing_credentials(inventory, namespace, needed)
+            problems += _missing_credentials(contents, namespace, needed)
         if namespace.is_gated and namespace.labels.get(DEBUG_LABEL) == "true":
             problems.append(Finding(
                 "warning", f"in namespace {name}, port-forward and debug containers pass ungated",
@@ -122,17 +124,37 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
         yield Finding("warning", "no namespace requires the gate", advice)
 
 
-def _keys(inventory: Inventory, secret: str, namespace: str) -> set[str]:
-    found = [s for s in installation.named(inventory, "Secret", secret) if s.namespace == namespace]
-    parts = (table_at(one.value, part) for one in found for part in ("data", "stringData"))
-    return {key for part in parts for key in part}
+class _Contents:
+    """The services and Secrets of all namespaces. They are sorted once, when first needed."""
+
+    def __init__(self, inventory: Inventory) -> None:
+        self._inventory = inventory
+
+    @cached_property
+    def services(self) -> defaultdict[str, set[str]]:
+        """Namespace -> the services of its pods."""
+        found = defaultdict[str, set[str]](set)
+        for one in workload.find(self._inventory):
+            # The check `workloads` reports pods that are not valid.
+            if not pod_shape.check_shape(one.pod):
+                found[one.document.namespace].add(str(injection.service_of(one.pod)))
+        return found
+
+    @cached_property
+    def secret_keys(self) -> defaultdict[tuple[str, str], set[str]]:
+        """Namespace and name of a Secret -> its keys."""
+        found = defaultdict[tuple[str, str], set[str]](set)
+        for one in self._inventory.objects("Secret"):
+            for part in ("data", "stringData"):
+                found[one.namespace, one.name].update(table_at(one.value, part))
+        return found
 
 
 def _missing_credentials(
-    inventory: Inventory, namespace: Namespace, needed: set[str]
+    contents: _Contents, namespace: Namespace, needed: set[str]
 ) -> Iterator[Finding]:
     name, secret = namespace.name, names.CREDENTIALS_SECRET
-    keys = _keys(inventory, secret, name)
+    keys = contents.secret_keys[name, secret]
     if missing := list_names(needed - keys - {names.SHARED_PASSWORD_KEY}):
         lack = f"{missing} in the Secret {secret}" if keys else f"the Secret {secret}"
         yield Finding(
@@ -142,20 +164,18 @@ def _missing_credentials(
         )
     if names.SHARED_PASSWORD_KEY in needed:  # otherwise the peers ask for no password
         yield from _missing_accounts(
-            inventory, namespace, has_shared=names.SHARED_PASSWORD_KEY in keys
+            contents, namespace, has_shared=names.SHARED_PASSWORD_KEY in keys
         )
 
 
 def _missing_accounts(
-    inventory: Inventory, namespace: Namespace, *, has_shared: bool
+    contents: _Contents, namespace: Namespace, *, has_shared: bool
 ) -> Iterator[Finding]:
     name = namespace.name
-    pods = (one.pod for one in workload.find(inventory) if one.document.namespace == name)
-    # The check `workloads` reports pods that are not valid, and names that are not permitted.
-    found = {str(injection.service_of(pod)) for pod in pods if not pod_shape.check_shape(pod)}
+    # The check `workloads` reports names that are not permitted.
     services = sorted(
         one
-        for one in found - _keys(inventory, names.ACCOUNTS_SECRET, name)
+        for one in contents.services[name] - contents.secret_keys[name, names.ACCOUNTS_SECRET]
         if re.fullmatch(injection.SERVICE_PATTERN, one) and namespace.permits_service(one)
     )
     command = (
