@@ -17,7 +17,7 @@ import click
 from click.shell_completion import CompletionItem
 
 from sidecar import __version__, escape
-from sidecar.audit.format.log_folders import NoLogError
+from sidecar.audit.format.no_log_error import NoLogError
 from sidecar.bounded_read import TooLargeError
 from sidecar.cli.output import console
 from sidecar.config.problem import ConfigError

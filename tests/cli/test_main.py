@@ -116,7 +116,8 @@ def test_the_list_of_commands_imports_none_of_them() -> None:
         "import sys, sidecar.cli.main\n"
         "try:\n    sidecar.cli.main.main([])\n"
         "except SystemExit:\n    pass\n"
-        "print([m for m in sys.modules if m.startswith('sidecar.cli.') or m == 'rich'])"
+        "slow = ('rich', 'sidecar.audit.format.segments')\n"
+        "print([m for m in sys.modules if m.startswith('sidecar.cli.') or m in slow])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.splitlines()[-1] == (

@@ -20,7 +20,7 @@ from aiohttp import web
 
 from sidecar import clock
 from sidecar.audit.format import checkpoints
-from sidecar.audit.read import journal_set
+from sidecar.audit.read import journal_set, verifier
 from sidecar.config.read import read_sidecar
 from sidecar.core import canonical
 from sidecar.core.decision import snapshot_codec
@@ -107,7 +107,9 @@ def verified(world: World) -> None:
     folders = journal_set.find(world.sidecar.journal)
     keys = [checkpoints.read_vkey(folder) for folder in folders]
     assert len({str(key) for key in keys}) == len(folders) == 3
-    for report in journal_set.verify(folders, [key for key in keys if key]).values():
+    for folder, key in zip(folders, keys, strict=True):
+        assert key is not None
+        report = verifier.verify(folder, key)
         assert (report.verified, report.tail_records, report.fault) == (True, 0, None)
 
 

@@ -1,6 +1,5 @@
 """Finds the folders that contain a log: a journal or an export."""
 
-import errno
 import os
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -10,17 +9,6 @@ from sidecar.audit.format import checkpoints, exports, log_start, segments
 PUBLISHED = "tiles"  # the export that an authority keeps inside the folder of its journal
 
 _STORE_LOGS, _STORE_SCRATCH = "logs", "scratch"  # a log store prepares copies in the second
-
-
-class NoLogError(OSError):
-    """There is no log in a folder or below it."""
-
-    def __init__(self, folder: Path) -> None:
-        advice = (
-            "contains no audit log; give the folder that audit.dir names, an export, or a folder "
-            "above them"
-        )
-        super().__init__(errno.ENOENT, advice, str(folder))
 
 
 def is_log(files: Collection[str], subfolders: Collection[str]) -> bool:

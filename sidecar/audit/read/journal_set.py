@@ -1,22 +1,19 @@
-"""Finds, copies and verifies several logs, each of which is a journal or an export.
+"""Finds and copies several logs, each of which is a journal or an export.
 
-A sidecar has one log in its folder, or one per process below it.
-
-Each log is identified by the name in its checkpoint, and a key for that name must have signed it.
-Logs therefore cannot be exchanged for each other, and a log whose key was given cannot be missing.
-Whether further logs existed cannot be verified.
+A sidecar has one log in its folder, or one per process below it. Each log is identified by the name
+in its checkpoint.
 """
 
 import contextlib
 import os
 import shutil
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 from sidecar import bounded_read
 from sidecar.audit.format import checkpoints, log_folders, log_start, segments
-from sidecar.audit.format.log_folders import NoLogError
-from sidecar.audit.read import lookup, prover, tail, verifier
+from sidecar.audit.format.no_log_error import NoLogError
+from sidecar.audit.read import lookup, prover, tail
 from sidecar.audit.read.prover import NotYetError, Progress, PrunedError
 from sidecar.audit.read.verifier import JournalFault, VerificationReport
 from sidecar.core.log import record
@@ -25,7 +22,7 @@ from sidecar.core.reason import ProtocolError
 
 __all__ = [
     "SMALL_FILES", "NoLogError", "claimed_name", "copy", "find", "find_all", "find_distinct",
-    "has_boot", "report_duplicates", "verify",
+    "has_boot", "report_duplicates",
 ]  # fmt: skip
 
 _PROGRESS_BYTES = 16 * 1024 * 1024
@@ -173,38 +170,6 @@ def _copy_small_files(log: Path, to: Path, names: Iterable[str]) -> None:
         # Read at once: the writer of a journal reuses the file of the previous checkpoint.
         with contextlib.suppress(FileNotFoundError), bounded_read.open_regular(log / name) as file:
             (to / name).write_bytes(file.read(segments.READ_BYTES))
-
-
-def verify(
-    folders: Sequence[Path],
-    keys: Sequence[NoteKey],
-    progress: Callable[[int, int], None] | None = None,
-) -> dict[Path, VerificationReport]:
-    """Verify several logs, each with the key for its name.
-
-    Args:
-        folders: The result of `find`.
-        keys: Keys; each must belong to one of the logs.
-        progress: Called from time to time with the number of records and bytes.
-
-    Raises:
-        OSError: a log cannot be read.
-    """
-    by_name = {key.name: key for key in keys}
-    reports: dict[Path, VerificationReport] = {}
-    for folder in folders:
-        name = claimed_name(folder)
-        key = by_name.pop(name, None)
-        if key is None:
-            why = f"contains the log {name or '?'}: no key was given, or another folder has it too"
-            reports[folder] = VerificationReport(fault=JournalFault(None, str(folder), why))
-        else:
-            reports[folder] = verifier.verify(folder, key, progress)
-    for name in by_name:
-        why = f"a key for the log {name} was given, but no folder contains this log"
-        last_report = reports[folders[-1]]
-        last_report.fault = last_report.fault or JournalFault(None, str(folders[-1].parent), why)
-    return reports
 
 
 def report_duplicates(reports: Mapping[Path, VerificationReport]) -> None:

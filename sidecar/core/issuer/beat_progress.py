@@ -37,7 +37,6 @@ class BeatProgress:
         number: Number of the current step.
         waiting: Peers that have not replied yet.
         replies: Peer -> values that were read.
-        failed: Peer -> kind of failure.
         acks: Peers that accepted their writes.
     """
 
@@ -46,7 +45,6 @@ class BeatProgress:
         self.number = 0
         self.waiting: set[PeerId] = set()
         self.replies: dict[PeerId, Mapping[str, tuple[bytes, ...]]] = {}
-        self.failed: dict[PeerId, str] = {}
         self.acks: list[PeerId] = []
 
     def enter(self, phase: Phase, peers: Iterable[PeerId]) -> None:
@@ -54,7 +52,7 @@ class BeatProgress:
         self.phase = phase
         self.number += 1
         self.waiting = set(peers)
-        self.replies, self.failed, self.acks = {}, {}, []
+        self.replies, self.acks = {}, []
 
     def read(
         self,
@@ -63,12 +61,13 @@ class BeatProgress:
         strings: tuple[str, ...],
         hashes: tuple[str, ...] = (),
         writes: tuple[WriteCommand, ...] = (),
-        *,
-        limit: int = READ_MAX_BYTES,
     ) -> list[ReadPeer]:
         """Begin a step that runs `writes` on each peer and then reads keys; return its commands."""
         self.enter(phase, peers)
-        return [ReadPeer(peer, self.number, strings, hashes, limit, (), writes) for peer in peers]
+        return [
+            ReadPeer(peer, self.number, strings, hashes, READ_MAX_BYTES, (), writes)
+            for peer in peers
+        ]
 
     def write(
         self, phase: Phase, lines: Mapping[PeerId, tuple[WriteCommand, ...]]
@@ -76,11 +75,6 @@ class BeatProgress:
         """Begin a step that writes to each peer that has lines; return its commands."""
         self.enter(phase, (peer for peer in lines if lines[peer]))
         return [WritePeer(peer, self.number, lines[peer]) for peer in lines if lines[peer]]
-
-    @property
-    def failures(self) -> str:
-        """The peers that have failed in this step, each with the kind of its failure."""
-        return ", ".join(f"{peer}: {kind}" for peer, kind in sorted(self.failed.items()))
 
     def accept(self, event: PeerReplied | PeerWrote | PeerFailed) -> bool:
         """Add a reply, and return whether it belongs to the current step."""
@@ -91,6 +85,4 @@ class BeatProgress:
             self.acks.append(event.peer)
         elif isinstance(event, PeerReplied):
             self.replies[event.peer] = event.values
-        else:
-            self.failed[event.peer] = event.kind
         return True

@@ -1,4 +1,4 @@
-"""Each of several logs is verified with the key for its name, and none can replace another."""
+"""The logs of a sidecar are found, and none can replace another."""
 
 import shutil
 from pathlib import Path
@@ -30,11 +30,6 @@ def folder(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def failed(folder: Path, keys: list[NoteKey]) -> dict[str, str]:
-    reports = journal_set.verify(journal_set.find(folder), keys)
-    return {path.name: report.fault.why for path, report in reports.items() if report.fault}
-
-
 def test_logs_in_subfolders_are_found(folder: Path) -> None:
     (folder / "lost+found").mkdir()
     assert journal_set.find(folder) == [folder / name for name in NAMES]
@@ -58,26 +53,6 @@ def test_a_folder_without_a_log_is_returned_itself(tmp_path: Path) -> None:
     assert journal_set.find(tmp_path) == [tmp_path]
 
 
-def test_each_log_is_verified_with_the_key_for_its_name(folder: Path) -> None:
-    assert failed(folder, KEYS) == {}
-
-
-def test_a_log_without_a_key_is_reported(folder: Path) -> None:
-    assert list(failed(folder, KEYS[:2])) == ["worker-1"]
-
-
-def test_a_missing_log_is_named(folder: Path) -> None:
-    shutil.rmtree(folder / "worker-0")
-    [why] = failed(folder, KEYS).values()
-    assert "chat-worker-0" in why
-
-
-def test_a_log_in_two_folders_is_reported(folder: Path) -> None:
-    shutil.rmtree(folder / "worker-1")
-    shutil.copytree(folder / "worker-0", folder / "worker-1")
-    assert "worker-1" in failed(folder, KEYS)
-
-
 def test_a_copied_log_is_reported_without_keys(folder: Path) -> None:
     shutil.copytree(folder / "worker-0", folder / "worker-2")
     reports = {path: verifier.verify(path, KEYS[1]) for path in journal_set.find(folder)}
@@ -86,14 +61,3 @@ def test_a_copied_log_is_reported_without_keys(folder: Path) -> None:
     fault = reports[folder / "worker-2"].fault
     assert fault is not None
     assert "so does worker-0" in fault.why
-
-
-def test_a_log_with_the_name_of_another_is_reported(folder: Path) -> None:
-    path = folder / "worker-1" / "checkpoint"
-    path.write_bytes(path.read_bytes().replace(b"worker-1", b"worker-9"))
-    assert list(failed(folder, [*KEYS[:2], key("worker-9")])) == ["worker-1"]
-
-
-def test_a_log_without_its_checkpoint_is_reported(folder: Path) -> None:
-    (folder / "worker-1" / "checkpoint").unlink()
-    assert list(failed(folder, KEYS)) == ["worker-1"]

@@ -15,11 +15,7 @@ def test_each_reply_is_accepted_once_and_sorted_by_kind() -> None:
     assert progress.accept(PeerFailed(B, 1, "timeout"))
     assert progress.accept(PeerWrote(C, 1))
     assert not progress.waiting
-    assert (progress.replies, progress.failed, progress.acks) == (
-        {A: {"k": (b"v",)}},
-        {B: "timeout"},
-        [C],
-    )
+    assert (progress.replies, progress.acks) == ({A: {"k": (b"v",)}}, [C])
     assert not progress.accept(PeerWrote(C, 1))
     assert progress.acks == [C]
 
@@ -42,6 +38,6 @@ def test_an_unrequested_reply_is_ignored() -> None:
 def test_a_new_step_drops_the_earlier_replies() -> None:
     progress = BeatProgress()
     progress.enter(Phase.READING_PEERS, (A,))
-    progress.accept(PeerFailed(A, 1, "timeout"))
+    progress.accept(PeerReplied(A, 1, {"k": (b"v",)}))
     progress.enter(Phase.FETCHING_EPOCHS, (B,))
-    assert (progress.phase, progress.number, progress.failed) == (Phase.FETCHING_EPOCHS, 2, {})
+    assert (progress.phase, progress.number, progress.replies) == (Phase.FETCHING_EPOCHS, 2, {})
