@@ -88,12 +88,17 @@ def left_behind(tmp_path_factory):
                 for pid in (up.pid, *children)
             }
             _send_credentials(port)
+            up.wait_for("the record of a denial", lambda: _has_denial(folder))
             (sidecar,) = (pid for pid in seen if b"run\0sidecar" in seen[pid]["cmdline"])
             os.kill(sidecar, signal.SIGABRT)
             up.wait()
         finally:
             up.end(signal.SIGTERM)
     return folder, seen
+
+
+def _has_denial(folder):
+    return any(b'"path":"/denied"' in path.read_bytes() for path in folder.rglob("*.jsonl"))
 
 
 def _send_credentials(port):
@@ -118,7 +123,6 @@ def test_a_crash_leaves_no_core_and_no_process_could_write_one(left_behind):
 
 def test_no_secret_is_in_a_log_a_record_an_argument_or_the_environment(left_behind):
     folder, seen = left_behind
-    assert any(b'"path":"/denied"' in path.read_bytes() for path in files(folder))
     assert_kept_secret(folder, [text for process in seen.values() for text in process.values()])
 
 

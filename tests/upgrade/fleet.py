@@ -165,6 +165,7 @@ class RollingFleet:
             for name, status, inbound in zip(SIDECARS, ports[2:4], ports[4:], strict=True)
         ]
         self.service = Service()
+        self._digests = []
 
     @property
     def members(self):
@@ -182,8 +183,7 @@ class RollingFleet:
             "--read-quorum", 2, "--write-quorum", 2, *TIMING.trust_options,
         )  # fmt: skip
         self._write_files()
-        demands = [f"--config-sha256={await self._measure(sidecar)}" for sidecar in self.sidecars]
-        await self.issue(self.first, "--policy", "policy.yaml", "--routes", "routes.yaml", *demands)
+        await self.permit(self.first, *(sidecar.name for sidecar in self.sidecars))
         for member in self.members:
             member.start(self.first)
         for member in self.members:
@@ -212,6 +212,12 @@ class RollingFleet:
             release, "epoch", "issue", "--config", "authority-1.yaml", *options, *keys
         )
 
+    async def permit(self, release, *names):
+        """Sign an epoch that permits these configurations of sidecars, and all earlier ones."""
+        self._digests += await asyncio.gather(*map(self._measure, names))
+        demands = [f"--config-sha256={digest}" for digest in self._digests]
+        await self.issue(release, "--policy", "policy.yaml", "--routes", "routes.yaml", *demands)
+
     async def replace(self, member, release):
         """Replace a process by that of another release, as a rolling update does."""
         is_endpoint = member.inbound in self.load.endpoints
@@ -225,11 +231,9 @@ class RollingFleet:
         if is_endpoint:
             self.load.endpoints.append(member.inbound)
 
-    async def _measure(self, sidecar):
+    async def _measure(self, name):
         """Return the digest of a configuration, as the first release measures it."""
-        output = await self.run(
-            self.first, "measure", "--config", f"{sidecar.name}.yaml", "-o", "json"
-        )
+        output = await self.run(self.first, "measure", "--config", f"{name}.yaml", "-o", "json")
         return json.loads(output)["config_sha256"]
 
     def _login(self, _account):

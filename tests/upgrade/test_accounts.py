@@ -9,7 +9,7 @@ import pytest
 from sidecar.cli.output.console import BAD_DATA, FAILURE
 from sidecar.cli.scaffold import accounts
 from tests.cli.peers.deployment import ADMINISTRATOR, Server, first_accounts
-from tests.upgrade.fleet import RollingFleet
+from tests.upgrade.fleet import START_S, RollingFleet
 from tests.upgrade.releases import CURRENT, TIMEOUT_S
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
@@ -46,22 +46,33 @@ class FleetWithAccounts(RollingFleet):
         found = json.loads(done.stdout)["findings"]
         return " ".join(finding["text"] for finding in found if finding["result"] != "ok")
 
-    async def change_account(self, sidecar, release):
-        """Give a sidecar the account of its service. Both sidecars' digests stay permitted.
+    async def permit_own_accounts(self):
+        """Permit a copy of each sidecar's configuration that has the account of its service.
 
         The epoch requires a digest, so a running sidecar would deny if its file were edited.
         """
+        for sidecar in self.sidecars:
+            text = (self.folder / f"{sidecar.name}.yaml").read_text()
+            text = text.replace("username: reader", "username: rolling/chat")
+            text = text.replace("passwords/reader", accounts.service_password_file("chat"))
+            (self.folder / f"{sidecar.name}-next.yaml").write_text(text)
+        await self.permit(CURRENT, *(f"{sidecar.name}-next" for sidecar in self.sidecars))
+
+    async def change_account(self, sidecar, release):
+        """Restart a sidecar with the copy of its configuration."""
         before = self.folder / f"{sidecar.name}.yaml"
-        text = before.read_text()
-        text = text.replace("username: reader", "username: rolling/chat")
-        text = text.replace("passwords/reader", accounts.service_password_file("chat"))
         sidecar.name += "-next"
-        (self.folder / f"{sidecar.name}.yaml").write_text(text)
-        self.permitted.add(await self._measure(sidecar))
-        options = [f"--config-sha256={digest}" for digest in self.permitted]
-        await self.issue(CURRENT, "--policy", "policy.yaml", "--routes", "routes.yaml", *options)
         await self.replace(sidecar, release)
         before.unlink()
+
+    async def wait_for_pod_keys(self, sidecar):
+        """Wait until each peer has a report in the keys of the pod; it may be ready sooner."""
+        async with asyncio.timeout(START_S):
+            while True:
+                state = await sidecar.state(self.session)
+                if json.dumps(state["peers"]).count("pod-keys") == len(self.peers):
+                    return
+                await asyncio.sleep(0.05)
 
 
 @pytest.fixture
@@ -69,7 +80,6 @@ async def fleet(first, tmp_path):
     fleet = FleetWithAccounts(tmp_path, first)
     try:
         await fleet.start()
-        fleet.permitted = {await fleet._measure(sidecar) for sidecar in fleet.sidecars}
         yield fleet
     finally:
         await fleet.close()
@@ -88,19 +98,23 @@ async def test_no_request_is_denied_while_the_shared_account_is_replaced(fleet, 
         peer.do("ACL", "LOAD")
     assert (await fleet.command(*add)).returncode == 0
 
+    await fleet.permit_own_accounts()
     await fleet.change_account(new, CURRENT)
+    await fleet.wait_for_pod_keys(new)
     names = [(await sidecar.state(fleet.session))["instance"] for sidecar in (new, old)]
-    seen = await fleet.command("wait", "--epoch", 2)
+    # On a fast machine, the hash still has a fresh report of the process before the restart.
+    refused, warnings, seen = await asyncio.gather(
+        fleet.command(*drop), fleet.warnings(), fleet.command("wait", "--epoch", 2)
+    )
     assert "2 of 2" in seen.stdout + seen.stderr, "both ways of reporting are read"
-    refused = await fleet.command(*drop)
     assert refused.returncode == BAD_DATA
     assert [name in refused.stderr for name in names] == [False, True]
-    warnings = await fleet.warnings()
     assert [name in warnings for name in names] == [False, True]
 
     await fleet.change_account(old, first)
     assert "keeps sending reports that its account may not write" in await fleet.warnings()
     await fleet.replace(old, CURRENT)
+    await fleet.wait_for_pod_keys(old)
     dropped = await fleet.command(*drop)
     assert dropped.returncode == 0, dropped.stdout + dropped.stderr
     assert b"reader" not in fleet.peers[0].do("ACL", "USERS")
