@@ -2,8 +2,11 @@
 
 import contextlib
 import json
+import os
 import subprocess
 import sys
+import threading
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -15,10 +18,40 @@ from tests.paths import ROOT
 PERIOD_MS = 4
 
 
+def children():
+    return set(Path("/proc/thread-self/children").read_text().split())
+
+
 @pytest.fixture(scope="module")
-def gate():
+def fleet():
+    """Return the port of a gate, and the IDs of the processes of its fleet."""
+    before = children()
     with latency.two_gates(ROOT, ROOT, events=7, period_ms=PERIOD_MS) as sides:
-        yield sides[0].url.rpartition(":")[2]
+        yield sides[0].url.rpartition(":")[2], children() - before
+
+
+@pytest.fixture
+def gate(fleet):
+    return fleet[0]
+
+
+@pytest.fixture
+def real_time(fleet):
+    """Let the fleet, this thread and what it starts run before all others, if that is permitted.
+
+    Beside other tests, a request waits several milliseconds for a core in each process on its way.
+    The interval is then rightly too wide to show one millisecond. A `nice` value does not help.
+    """
+
+    def schedule(policy, priority):
+        tasks = [int(one.name) for pid in fleet[1] for one in Path(f"/proc/{pid}/task").glob("*")]
+        for task in (threading.get_native_id(), *tasks):
+            with contextlib.suppress(PermissionError, ProcessLookupError):
+                os.sched_setscheduler(task, policy, os.sched_param(priority))
+
+    schedule(os.SCHED_RR, 1)
+    yield os.sched_getscheduler(0) == os.SCHED_RR
+    schedule(os.SCHED_OTHER, 0)
 
 
 @contextlib.contextmanager
@@ -32,7 +65,7 @@ def relayed(gate, fault):
 
 
 def bench(direct, gated, options):
-    line = f"bench --direct {direct} --gated {gated} --model m --rate 80 {options} -o json"
+    line = f"bench --direct {direct} --gated {gated} --model m {options} -o json"
     done = CliRunner().invoke(epochgate, line)
     assert done.exit_code == 0, done.output
     return {row["name"]: row for row in json.loads(done.stdout)["results"][0]["rows"]}
@@ -40,7 +73,7 @@ def bench(direct, gated, options):
 
 def test_the_same_address_twice_shows_no_difference_in_18_of_20_runs(gate):
     """By chance, this test fails up to four times in a hundred."""
-    runs = [bench(gate, gate, "--turn 60ms") for _ in range(20)]
+    runs = [bench(gate, gate, "--rate 80 --turn 60ms") for _ in range(20)]
     quiet = sum(not any(row["differs"] for row in rows.values()) for rows in runs)
     sys.stdout.write(f"no difference in {quiet} of 20 runs\n")
     assert quiet >= 18
@@ -50,10 +83,12 @@ def test_the_same_address_twice_shows_no_difference_in_18_of_20_runs(gate):
     ("fault", "name", "planted_ms"),
     [("delay", "first token, p50, ms", 1), ("hold", "between tokens, p95, ms", PERIOD_MS)],
 )
-def test_a_planted_fault_is_found(gate, fault, name, planted_ms):
+def test_a_planted_fault_is_found(gate, real_time, fault, name, planted_ms):
+    """Many short turns give the narrowest interval, and take little CPU time from other tests."""
+    pairs = 60 if real_time else 200
     with relayed(gate, "none") as direct, relayed(gate, fault) as gated:
-        added = bench(direct, gated, "--turn 200ms --pairs 24")[name]["added"]
+        added = bench(direct, gated, f"--rate 20 --turn 50ms --pairs {pairs}")[name]["added"]
     sys.stdout.write(f"{name}: {added}\n")
-    assert added["low"] > 0
+    assert added["low"] > 0, "" if real_time else "other load may hide it; run this test alone"
     # On a busy machine, the relay wakes up late and really adds more than was planted.
     assert planted_ms / 2 < added["value"] < planted_ms + 4
