@@ -57,11 +57,10 @@ async def _read(
     fleet, findings = deployment.fleet, []
     working = [peer for peer in peers if peer.id in fleet.servers]
     use = await fleet_use.read_shared(working, fleet.trust.domain)
-    # The hash also keeps the last report of a sidecar that has changed its account since.
     users = [
         name
         for name, body in use.instances.items()
-        if name in fleet.sidecars and body.sent_at >= fleet.sidecars[name].signed_at
+        if name in fleet.sidecars and not fleet_use.has_left_hash(body, fleet.sidecars[name].body)
     ]
     if users:
         findings.append(Finding(
@@ -111,27 +110,78 @@ async def _refused_writes(peer: Peer) -> int:
 def limits(deployment: Deployment) -> Iterator[Finding]:
     """The peers have room for the fleet, and for beats and halts whatever pods write."""
     servers = {peer: info for peer, info in deployment.fleet.servers.items() if info}
-    sidecars = len(deployment.fleet.sidecars)
+    if not servers:
+        yield Finding("skipped", "no peer shows its settings to this account")
+        return
+    sidecars, has_accounts = len(deployment.fleet.sidecars), _has_accounts(deployment)
     findings = [
         finding
         for peer, info in servers.items()
-        for finding in _limits(peer, info, sidecars, has_accounts=_has_accounts(deployment))
+        for finding in _limits(peer, info, sidecars, has_accounts=has_accounts)
     ]
-    if findings:
-        yield from sorted(findings, key=lambda finding: finding.advice)
-    elif servers:
-        yield Finding("ok", f"the limits of {list_names(servers)} are enough for this fleet")
+    unread = []
+    if has_accounts:
+        values = deployment.files.target.run(lambda peers: _read_client_limits(peers, servers))
+        unread = [peer for peer, value in values.items() if value is None]
+        for peer, value in values.items():
+            if value is not None:
+                findings += _client_limit(peer, servers[peer], value, sidecars)
+    yield from sorted(findings, key=lambda finding: finding.advice)
+    note = f"`maxmemory-clients` of {list_names(unread)} could not be read with this account"
+    if not findings:
+        text = f"the limits of {list_names(servers)} are enough for this fleet"
+        yield Finding("ok", f"{text}, but {note}" if unread else text)
+    elif unread:
+        yield Finding("skipped", note)
+
+
+async def _read_client_limits(
+    peers: Sequence[Peer], servers: Mapping[str, Mapping[str, str]]
+) -> dict[str, int | None]:
+    """Return the `maxmemory-clients` of each server in bytes, or None if it does not tell.
+
+    INFO lacks this setting. The shipped accounts may not run CONFIG GET, which shows passwords too.
+    """
+
+    async def read(peer: Peer) -> tuple[str, int | None]:
+        match await ask(peer.address, "CONFIG", "GET", "maxmemory-clients"):
+            case [_, bytes(value)] if found := re.fullmatch(rb"([0-9]{1,20})(%?)", value):
+                whole = _number(servers[peer.id], "maxmemory") if found[2] else 100
+                return peer.id, int(found[1]) * whole // 100
+            case _:
+                return peer.id, None
+
+    return dict(await asyncio.gather(*(read(peer) for peer in peers if peer.id in servers)))
+
+
+def _client_limit(
+    peer: str, info: Mapping[str, str], limit_bytes: int, sidecars: int
+) -> Iterator[Finding]:
+    maxclients, maxmemory = (_number(info, name) for name in ("maxclients", "maxmemory"))
+    least = server_limits.client_bytes(maxclients)
+    spare = max(0, maxmemory - server_limits.memory_bytes(maxclients, sidecars))
+    has = f"{peer} has a `maxmemory-clients` of {limit_bytes // MIB} MiB"
+    if not limit_bytes:
+        text = f"{peer} has no `maxmemory-clients`, so the connections of one pod can fill it"
+    elif limit_bytes < least:
+        text = f"{has}, but its `maxclients` needs {-(-least // MIB)} MiB"
+    elif maxmemory and limit_bytes >= least + spare + MIB:  # the advice rounds up to whole MiB
+        text = f"{has}, which leaves too little of its `maxmemory` for keys"
     else:
-        yield Finding("skipped", "no peer shows its settings to this account")
+        return
+    yield Finding("warning", text, _size_advice(maxclients, sidecars))
+
+
+def _size_advice(maxclients: int, sidecars: int) -> str:
+    wanted = server_limits.settings(max(maxclients, server_limits.connections(sidecars)), sidecars)
+    return f"Set these on the server: {_quote(wanted)}."
 
 
 def _limits(
     peer: str, info: Mapping[str, str], sidecars: int, *, has_accounts: bool
 ) -> Iterator[Finding]:
     maxclients, maxmemory = (_number(info, name) for name in ("maxclients", "maxmemory"))
-    needed = server_limits.connections(sidecars)
-    wanted = server_limits.settings(max(maxclients, needed), sidecars)
-    advice = f"Set these on the server: {_quote(wanted)}."
+    needed, advice = server_limits.connections(sidecars), _size_advice(maxclients, sidecars)
     if 0 < maxclients < needed:
         text = f"{peer} accepts {maxclients} connections, but this fleet needs {needed}"
         yield Finding("warning", text, advice)

@@ -5,8 +5,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from sidecar import clock
+from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import peer_objects
 from sidecar.core import readable
+from sidecar.core.decision import report_counters
+from sidecar.core.issuer.fleet import is_newer
 from sidecar.core.objects import report
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Trust
@@ -58,10 +61,21 @@ async def read_shared(peers: Sequence[Peer], domain: str) -> SharedUse:
     return use
 
 
+def has_left_hash(in_hash: ReportBody, newest: ReportBody) -> bool:
+    """Return whether an instance has changed to the keys of its pod on all peers.
+
+    Args:
+        in_hash: Its newest report in the hash, which stays there after such a change.
+        newest: Its newest report anywhere. It must have been read before the hash was.
+    """
+    return is_newer(newest, in_hash) and not report_counters.writes_shared_keys(newest.counters)
+
+
 async def watch_shared(peers: Sequence[Peer], trust: Trust) -> SharedUse:
     """Return who has written to the hash within one lease, or does so while it is watched.
 
-    Dates alone are not enough, because the clock of a sidecar may be wrong.
+    Dates alone are not enough, because the clock of a sidecar may be wrong. An instance that has
+    changed to the account of its service before the watch is left out.
     """
     ttl_ms, loop = trust.body.limits.ttl_max_ms, asyncio.get_running_loop()
     first, is_complete = await _read_reports(peers, trust.domain)
@@ -74,10 +88,28 @@ async def watch_shared(peers: Sequence[Peer], trust: Trust) -> SharedUse:
         use.has_unknown = not is_complete
         _note(use, values - first, trust.domain)
     since = clock.now().wall - ttl_ms
-    for name, body in before.instances.items():
-        if since < body.sent_at <= since + ttl_ms and Reason.DRAINING.code not in body.reasons:
-            use.instances.setdefault(name, body)
+    recent = {
+        name: body
+        for name, body in before.instances.items()
+        if since < body.sent_at <= since + ttl_ms and Reason.DRAINING.code not in body.reasons
+    }
+    if silent := recent.keys() - use.instances.keys():
+        moved = await _find_moved(peers, trust.domain)
+        use.instances |= {name: recent[name] for name in silent - moved}
     return use
+
+
+async def _find_moved(peers: Sequence[Peer], domain: str) -> set[str]:
+    """Return the instances that still have a report in the hash, but now write pod keys."""
+    members = await FleetReader(peers, domain).read(clock.now())
+    in_hash = (await read_shared(peers, domain)).instances
+    return {
+        member.name
+        for member in members
+        if member.has_account
+        and member.name in in_hash
+        and has_left_hash(in_hash[member.name], member.report.body)
+    }
 
 
 async def _read_reports(peers: Sequence[Peer], domain: str) -> tuple[set[bytes], bool]:
@@ -104,5 +136,5 @@ def _note(use: SharedUse, values: set[bytes], domain: str) -> None:
         except ProtocolError:
             use.has_unknown = True
             continue
-        if body.sent_at >= use.instances.get(body.instance, body).sent_at:
+        if not is_newer(use.instances.get(body.instance, body), body):
             use.instances[body.instance] = body

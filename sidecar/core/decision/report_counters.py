@@ -17,6 +17,7 @@ _FORWARDED = ("ok", "cut", "client-gone")
 _PEER, _AUTHORITY, _SINK = "failing-peer.", "silent-authority.", "late-sink."
 _AUTHORITY_CLOCK = "wrong-clock."
 _SHARED_DIGEST_KEY, _OWN_DIGEST_KEY = "digest-key.", "own-digest-key."
+_SHARED_KEY_PEERS = "shared-key-peers"
 _NOT_IN_NAMES = re.compile(r"[^a-z0-9._-]")
 _NAME_MAX = 63
 
@@ -149,8 +150,13 @@ def has_own_digest_key(counters: Mapping[str, int]) -> bool:
 
 def encode_ways(*, shared: int, pod: int) -> dict[str, int]:
     """Return the counters for the number of peers on which a sidecar writes in each way."""
-    numbers = {"shared-key-peers": shared, "pod-key-peers": pod}
+    numbers = {_SHARED_KEY_PEERS: shared, "pod-key-peers": pod}
     return {name: number for name, number in numbers.items() if number}
+
+
+def writes_shared_keys(counters: Mapping[str, int]) -> bool:
+    """Return whether a sidecar says that it writes to the shared hash on any peer."""
+    return bool(counters.get(_SHARED_KEY_PEERS))
 
 
 def _flags(prefix: str, names: Iterable[str]) -> dict[str, int]:

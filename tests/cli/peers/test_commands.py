@@ -6,10 +6,13 @@ import pytest
 
 from sidecar import clock
 from sidecar.cli import bundled_files
+from sidecar.cli.check import observation
 from sidecar.cli.output.console import BAD_DATA, FAILURE, USAGE
 from sidecar.cli.peers import fleet_use
 from sidecar.cli.scaffold import accounts
+from sidecar.core.instant import Now
 from sidecar.core.peers import redis_keys
+from sidecar.core.peers.pod_keys import PodKeys
 from tests import builders
 from tests.cli.peers.deployment import ADMINISTRATOR, Deployment, first_accounts
 
@@ -80,6 +83,26 @@ def test_a_folder_of_an_earlier_init_gets_accounts_and_limits_in_its_configurati
     assert [finding["result"] for finding in deployment.findings("limits")] == ["ok"]
 
 
+def test_the_memory_for_connections_is_checked_if_the_account_may_read_it(by_hand):
+    shipped = ("maxmemory", "256mb", "maxmemory-policy", "volatile-lru", "maxclients", "512")
+    by_hand.on_peers("CONFIG", "SET", *shipped)
+    (finding,) = by_hand.findings("limits")
+    assert "`maxmemory-clients` of p0, p1, p2 could not be read" in finding["text"]
+
+    by_hand.on_peers("ACL", "SETUSER", "writer", "+config|get")
+    for server, value in zip(by_hand.servers, ("0", "31mb", "90%"), strict=True):
+        server.do("CONFIG", "SET", "maxmemory-clients", value)
+    assert [finding["text"] for finding in by_hand.findings("limits")] == [
+        "p0 has no `maxmemory-clients`, so the connections of one pod can fill it",
+        "p1 has a `maxmemory-clients` of 31 MiB, but its `maxclients` needs 32 MiB",
+        "p2 has a `maxmemory-clients` of 230 MiB, which leaves too little of its `maxmemory` for "
+        "keys",
+    ]
+    by_hand.on_peers("CONFIG", "SET", "maxmemory-clients", "32mb")
+    (finding,) = by_hand.findings("limits")
+    assert finding["text"] == "the limits of p0, p1, p2 are enough for this fleet"
+
+
 @pytest.mark.parametrize("note", ["", "0.2.0"])
 def test_service_accounts_are_refused_while_an_older_authority_runs(by_hand, note):
     by_hand.beat(note)
@@ -111,6 +134,30 @@ def test_the_shared_account_stays_until_nothing_uses_it(upgraded):
     assert upgraded.on_peers("EXISTS", REPORTS, HEADS) == [0, 0, 0]
     assert not list(upgraded.folder.glob("passwords/reader*"))
     assert [finding["result"] for finding in upgraded.findings("accounts")] == ["ok"]
+
+
+def test_an_instance_that_was_restarted_with_its_own_account_no_longer_counts(
+    upgraded, monkeypatch
+):
+    """Its last report stays in the hash, and need not say that the sidecar was shutting down."""
+    monkeypatch.setattr(observation, "WATCH_MAX_MS", 1)
+    now = clock.now().wall
+    in_pod_keys = {
+        "restarted": {"sent_at": now - 1},
+        "changed back": {"sent_at": now - 3},
+        "shared on one peer": {"sent_at": now - 1, "counters": {"shared-key-peers": 1}},
+    }
+    names = {}
+    for number, (case, fields) in enumerate(in_pod_keys.items(), start=1):
+        names[case] = upgraded.report(number, sent_at=now - 2)
+        keys = PodKeys("test", builders.report_body(number).service, f"{number:032}")
+        report = builders.report_bytes(number, boot_id="e" * 32, **fields)
+        upgraded.on_peers("PSETEX", keys.report, 60_000, report)
+    monkeypatch.setattr(clock, "now", lambda real=clock.now: Now(real().boot, now))
+
+    for text in (upgraded.accounts("--drop-shared").output, str(upgraded.findings("accounts"))):
+        users = [case for case, name in names.items() if name in text]
+        assert users == ["changed back", "shared on one peer"], text
 
 
 @pytest.mark.parametrize(
