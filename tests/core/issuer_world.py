@@ -3,6 +3,7 @@
 import itertools
 from collections import deque
 from collections.abc import Callable, Iterable
+from fnmatch import fnmatchcase
 from typing import Any
 
 from sidecar.core.follower.events import (
@@ -90,7 +91,7 @@ class Memory:
             "HSTRLEN": lambda: len(fields.get(field, b"")),
             "HRANDFIELD": lambda: [one.encode() for one in fields][: int(field)],
             "GETRANGE": lambda: self.strings.get(key, b"")[: int(rest[1]) + 1],
-            "SCAN": lambda: self._scan(int(key), rest[1].removesuffix("*"), int(rest[3])),
+            "SCAN": lambda: self._scan(int(key), rest[1], int(rest[3])),
             "UNLINK": lambda: len([self.strings.pop(_text(one), None) for one in (key, *rest)]),
         }
         if name in replies:
@@ -98,10 +99,10 @@ class Memory:
         self.run([(name, key, *rest)])
         return 0
 
-    def _scan(self, cursor: int, prefix: str, count: int) -> BatchReply:
+    def _scan(self, cursor: int, pattern: str, count: int) -> BatchReply:
         keys = list(self.strings)[cursor : cursor + count]
         following = cursor + count if cursor + count < len(self.strings) else 0
-        return [b"%d" % following, [key.encode() for key in keys if key.startswith(prefix)]]
+        return [b"%d" % following, [key.encode() for key in keys if fnmatchcase(key, pattern)]]
 
     def write(self, command: WritePeer) -> None:
         self.run(command.commands)

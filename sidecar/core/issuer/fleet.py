@@ -103,6 +103,7 @@ class Fleet:
         self._members: dict[KeyId, Member] = {}
         self._gone: dict[KeyId, Member] = {}
         self._seen: dict[str, Report | None] = {}  # what was read last time, by its digest
+        self._early: dict[str, tuple[Report | None, float]] = {}  # see `verify_early`
         self._instances_max = instances_max
         self._places, self._trees = Places(), TreeBuilder()
         self._hashed: dict[KeyId, tuple[Report, BootNs]] = {}  # the newest report in any hash
@@ -160,9 +161,19 @@ class Fleet:
         self._turn += self.share(len(offers))
         self.take(offers, now, len(offers))
 
+    def verify_early(self, raw: bytes) -> None:
+        """Verify a report now, so that the next `take` does not have to.
+
+        The caller can then look at the clock between reports. It has to keep to the share.
+        """
+        key = canonical.digest(raw)
+        if key not in self._seen and key not in self._early:
+            self._early[key] = self._open(raw)
+
     def take(
-        self, offers: Sequence[Sequence[Offer]], now: Now, replies: int, behind_ms: int = 0
-    ) -> None:
+        self, offers: Sequence[Sequence[Offer]], now: Now, replies: int, behind_ms: int = 0,
+        reads_for_all: int = 1,
+    ) -> None:  # fmt: skip
         """Judge the offers of each peer in their order, and drop silent instances.
 
         Args:
@@ -170,15 +181,17 @@ class Fleet:
             now: Both clocks.
             replies: Number of peers that were read without a failure.
             behind_ms: How long ago the last complete search for new instances began.
+            reads_for_all: How many reads the reader needs at present for all reports.
         """
         share = self.share(len(offers))
         seen: dict[str, Report | None] = {}
         for peer, of_peer in enumerate(offers):
             self._merge(of_peer, peer if len(offers) > 1 else None, share, seen, now.boot)
-        self._seen = seen
+        self._seen, self._early = seen, {}
         self._drop(now.boot)
         longest = max(len(self._members), *map(len, offers)) if offers else 0
-        updates = max(1, math.ceil(min(longest, 2 * self.instances_max) / max(1, share)))
+        updates = math.ceil(min(longest, 2 * self.instances_max) / max(1, share))
+        updates = max(updates, reads_for_all)
         if self._updated_at is not None:
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
         self._updated_at = now.boot
@@ -235,8 +248,8 @@ class Fleet:
             is_new = key not in seen and key not in self._seen
             if not is_new:
                 opened = seen[key] if key in seen else self._seen[key]
-            elif budget > 0:
-                opened, cost = self._open(offer.raw)
+            elif budget > 0 or key in self._early:
+                opened, cost = self._early.get(key) or self._open(offer.raw)
                 budget -= cost
             else:
                 continue

@@ -95,7 +95,8 @@ class Issuer:
         self.fleet = Fleet(trust.domain, max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms))
         self.tree: FleetTree | None = None
         self._proofs = ReportProofs(trust.domain, config.key_id)
-        self.reports = FleetReader(trust.domain, self.fleet, config.interval_ms // 8)
+        hash_ms, pods_ms = config.interval_ms // 8, config.interval_ms // 3
+        self.reports = FleetReader(trust.domain, self.fleet, hash_ms, pods_ms=pods_ms)
         self._progress = BeatProgress()
         self._views: dict[PeerId, PeerView] = {}
         self._trust_repairs: dict[PeerId, tuple[WriteCommand, ...]] = {}

@@ -14,7 +14,7 @@ from sidecar.cli.output.console import TIMED_OUT, UNAVAILABLE, CliError
 from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
 from sidecar.core.issuer import fleet as core_fleet
-from sidecar.core.issuer.reading import fleet_reader, pod_reads
+from sidecar.core.issuer.reading import fleet_reader, pod_search
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import pod_keys, redis_keys
@@ -177,7 +177,7 @@ def test_long_junk_of_one_service_does_not_make_a_peer_drop_the_reader(fleet):
 
 def test_wait_does_not_succeed_before_the_search_has_finished(fleet, monkeypatch):
     monkeypatch.setattr(fleet_reader, "BATCHES_MAX", 2)
-    monkeypatch.setattr(pod_reads, "SCAN_COUNT", 1)
+    monkeypatch.setattr(pod_search, "SCAN_COUNT", 1)
     store(fleet.servers[0], [1], is_shared=True)
     fleet.servers[0].do("MSET", *(part for n in range(500) for part in (f"other-{n}", "x")))
     result = wait(fleet)

@@ -7,10 +7,10 @@
 
 Rules:
 
-* Each peer is read in several lanes, which don't wait for each other. Known instances take one
-  batch, so a search that is flooded or fails hides none of them.
-* After `time_ms`, a lane sends nothing more and continues in the next read. So a read ends within
-  that time and one timeout of a peer.
+* Each peer is read in several lanes, which don't wait for each other. Known instances have
+  lanes of their own, so a search that is flooded or fails hides none of them.
+* When its time is over, a lane sends nothing more. A search continues in the next read. So a read
+  ends within that time and one timeout of a peer.
 * The reports of each peer are verified within a share of the fleet's budget. The hash gets every
   second place in it, and the services take the others in turn.
 * Reports and nonces reach the fleet only in `finish`. So everything in the tree of a beat was read
@@ -60,7 +60,7 @@ class _PeerReads:
         self.tasks = (
             _Task(peer, Lane.KNOWN_PODS, self.pods.read_known()),
             _Task(peer, Lane.HASH, self.hash.read_known()),
-            _Task(peer, Lane.POD_SEARCH, self.pods.search()),
+            _Task(peer, Lane.POD_SEARCH, self.pods.read_new()),
             _Task(peer, Lane.HASH_SEARCH, self.hash.search()),
         )
         self.cleanup = _Task(peer, Lane.HASH_SEARCH, self.heads.run())
@@ -74,6 +74,7 @@ class FleetReader:
         fleet: Takes what was read.
         time_ms: Time after which a read sends no further batch.
         services: The services whose pods are read, or none for all. The hash is always read.
+        pods_ms: The same for the keys of pods, if it differs. It includes verifying their reports.
         only_reports: Whether to save the work for nonces and junk, which only an authority needs.
 
     Attributes:
@@ -84,11 +85,12 @@ class FleetReader:
 
     def __init__(
         self, domain: str, fleet: Fleet, time_ms: int, services: frozenset[str] = frozenset(),
-        *, only_reports: bool = False,
+        *, pods_ms: int | None = None, only_reports: bool = False,
     ) -> None:  # fmt: skip
         self._only_reports = only_reports
         self._domain, self._fleet, self._services = domain, fleet, services
-        self._time_ns = time_ms * NS_PER_MS
+        self._times_ms = dict.fromkeys(Lane, time_ms)
+        self._times_ms |= dict.fromkeys((Lane.KNOWN_PODS, Lane.POD_SEARCH), pods_ms or time_ms)
         self._peers: dict[PeerId, _PeerReads] = {}
         self._asked: dict[PeerId, _PeerReads] = {}
         self._waiting: dict[int, _Task] = {}
@@ -107,7 +109,7 @@ class FleetReader:
     @property
     def refused(self) -> list[PeerId]:
         """The peers whose account may not look for the keys of pods."""
-        return [peer for peer, reads in self._peers.items() if reads.pods.is_refused]
+        return [peer for peer, reads in self._peers.items() if reads.pods.search.is_refused]
 
     def keys_of(self, key_id: KeyId) -> dict[PeerId, PodKeys]:
         """Return the keys of one instance on each peer on which they are known."""
@@ -142,7 +144,9 @@ class FleetReader:
         """
         for peer in peers:
             if peer not in self._peers:
-                pods = PodReads(self._domain, self._services, only_reports=self._only_reports)
+                pods = PodReads(
+                    self._domain, self._fleet, self._services, only_reports=self._only_reports
+                )
                 self._peers[peer] = _PeerReads(peer, self._domain, pods)
         self._asked = {peer: self._peers[peer] for peer in peers}
         self._began, self.failures = now.boot, {}
@@ -152,6 +156,9 @@ class FleetReader:
         for reads in self._asked.values():
             reads.pods.begin(share, now, may_write=may_write)
             reads.hash.begin(hashed, share, writes, may_write=may_write)
+            reads.tasks[0].steps, reads.tasks[0].next_batch = reads.pods.read_known(), None
+            if not may_write:  # only the cleanup updates these
+                reads.heads.junk, reads.heads.is_large = 0, False
             # The cleanup shares a lane with the search, so they take turns if both have work.
             is_cleaning = may_write and (not reads.hash.is_crowded or self._reads % 2 == 0)
             for task in (*reads.tasks[:-1], reads.cleanup if is_cleaning else reads.tasks[-1]):
@@ -176,7 +183,7 @@ class FleetReader:
             known = [other for other in self._peers[task.peer].tasks[:2] if other.sent]
             if not known or task.lane in (Lane.KNOWN_PODS, Lane.HASH):
                 self.failures[task.peer] = event.kind
-        is_late = now.boot - self._began >= self._time_ns
+        is_late = now.boot - self._began >= self._times_ms[task.lane] * NS_PER_MS
         return [] if is_late or task.sent >= BATCHES_MAX else self._send(task)
 
     def finish(self, now: Now) -> None:
@@ -187,20 +194,21 @@ class FleetReader:
             reads.offers = in_turn((reads.pods.offers(), reads.hash.offers()))
         heard = [reads for peer, reads in self._asked.items() if peer not in self.failures]
         sources = [r for peer, r in self._asked.items() if r.offers or peer not in self.failures]
-        ages = [now.boot - since for r in heard if (since := r.pods.searched_from) is not None]
+        searched = [reads.pods.search.searched_from for reads in heard]
+        ages = [now.boot - since for since in searched if since is not None]
         behind_ms = max(0, min(ages, default=0) - (now.boot - self._began)) // NS_PER_MS
-        self._fleet.take([reads.offers for reads in sources], now, len(heard), behind_ms)
+        for_all = min((reads.pods.reads_for_all for reads in heard), default=1)
+        self._fleet.take([reads.offers for reads in sources], now, len(heard), behind_ms, for_all)
         for reads in self._asked.values():
-            reads.pods.settle(self._fleet, now)
+            reads.pods.settle(now)
             reads.hash.settle()
             if reads.pods.junk or reads.hash.junk or reads.heads.junk:
                 reads.junk_at = now.boot
         self._choose_nonces(now)
         self.unread = max((reads.pods.unread + reads.hash.unread for reads in heard), default=0)
         self.is_complete = bool(heard) and not self.unread and all(
-            reads.hash.is_searched
-            and (reads.pods.is_refused or reads.pods.searched_from == self._began)
-            for reads in heard
+            reads.hash.is_searched and (reads.pods.search.is_refused or since == self._began)
+            for reads, since in zip(heard, searched, strict=True)
         )  # fmt: skip
 
     def conditions(self, now: Now) -> Mapping[Condition, str]:
@@ -242,16 +250,19 @@ class FleetReader:
 
         So a peer that invents entries costs an instance only the beats in which it is its turn.
         """
-        sources: dict[KeyId, list[KnownPod]] = {}
+        sources: dict[KeyId, list[tuple[KnownPod, bool]]] = {}
         for reads in self._peers.values():
             for key_id, pod in reads.pods.known.items():
                 if pod.entry is not None and key_id in self._fleet:
-                    sources.setdefault(key_id, []).append(pod)
+                    sources.setdefault(key_id, []).append((pod, reads.pods.was_read(pod)))
         nonces = {}
         for key_id, pods in sources.items():
-            newest = max(pod.changed_at or 0 for pod in pods)
-            live = [pod for pod in pods if newest - (pod.changed_at or 0) <= self._fleet.silent_ns]
-            entries = [pod.entry for pod in live if pod.entry is not None]
+            newest = max(pod.changed_at or 0 for pod, _ in pods)
+            oldest = newest - self._fleet.silent_ns
+            live = [(pod, was_read) for pod, was_read in pods if (pod.changed_at or 0) >= oldest]
+            # A read that ran out of time has the present entry from only some of the peers.
+            chosen = [pod for pod, was_read in live if was_read] or [pod for pod, _ in live]
+            entries = [pod.entry for pod in chosen if pod.entry is not None]
             # An entry that repeats the nonce of a new report was neither invented nor kept back.
             member = self._fleet[key_id]
             signed = bytes.fromhex(member.report.body.nonce)[:NONCE_BYTES]

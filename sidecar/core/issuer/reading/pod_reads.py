@@ -1,45 +1,44 @@
-"""Find the pods that write with the account of their service on one peer, and read them.
+"""Read the pods that write with the account of their service on one peer.
 
 Rules:
 
-* Known pods are read by name in a batch of their own, so other keys can't hide them.
-* GETRANGE limits each value before the peer sends it.
-* New names are found with SCAN. A pass continues over several reads if it is long. In one read,
-  each service gets only a limited number of new names looked at.
+* Known pods are read by name, so other keys can't hide them. GETRANGE limits each value before the
+  peer sends it.
+* An authority reads in small batches, in turn by service, and verifies each reply before it sends
+  the next batch. When the time for a read is over, only the later pods of the largest services are
+  left. They come first in their service next time. So no service can delay a beat, however slow
+  the machine is.
 * A name becomes known if its report is valid and says the service of the key. If an instance has
   two names, the first one stays until it is silent, or until the other one brings a newer report
   or is the only one whose entry repeats the nonce of the report. So a copy displaces nobody.
-* Keys that no sidecar writes, invalid reports and the entries of dropped instances are removed.
-  Checkpoints are left to expire, because their pod may come back.
+* Invalid reports and the entries of dropped instances are removed. Checkpoints are left to expire,
+  because their pod may come back.
 """
 
-import re
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+import math
+from collections import defaultdict
+from collections.abc import Callable, Generator, Iterable, Iterator
 from dataclasses import dataclass
+from itertools import islice
 
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.instant import BootNs, Now
 from sidecar.core.issuer.fleet import Fleet, Offer, is_newer
 from sidecar.core.issuer.instances.turns import in_turn
-from sidecar.core.issuer.reading.batches import VALUE_MAX_BYTES, Batch, Steps, is_denied, values_in
+from sidecar.core.issuer.reading.batches import VALUE_MAX_BYTES, Batch, Replies, Steps
+from sidecar.core.issuer.reading.pod_search import REMEMBERED_MAX, PodSearch
 from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.fleet_leaves import NonceEntry
 from sidecar.core.objects.report import Report
-from sidecar.core.peers import pod_keys
-from sidecar.core.peers.pod_keys import Kind, PodKeys
+from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import BatchReply
 
-SCAN_COUNT = 4096  # keys that the peer looks at for one SCAN
-SCAN_MAX_BYTES = 2 * 1024 * 1024
-NEW_SHARES = 4  # all services together get this many times as many new names as one of them
+BATCH_REPORTS = 64  # in one batch of an authority: 13 ms of verifying
+BATCH_ENTRIES = 512  # nonce entries in each batch after the first, with half as many reports
 REFUSED_READS = 4  # a refused SCAN is tried again after this many reads
 POSTPONED_READS = 8  # and so is a name that did not become known
-REMEMBERED_MAX = 16_384  # postponed names, and keys that wait for their removal
 SILENT_READS = 3  # a name without a new nonce for this many reads can be replaced
-
-_CURSOR = re.compile(rb"[0-9]{1,20}")
 
 
 @dataclass(slots=True)
@@ -53,6 +52,7 @@ class KnownPod:
         changed_in: Number of the read in which the entry last changed.
         changed_at: Boot time of that read.
         checked_in: Number of the read in which its report was last looked at.
+        entry_read_in: The same for its nonce entry.
     """
 
     keys: PodKeys
@@ -61,6 +61,7 @@ class KnownPod:
     changed_in: int = 0
     changed_at: BootNs | None = None
     checked_in: int = 0
+    entry_read_in: int = 0
 
 
 class PodReads:
@@ -68,85 +69,91 @@ class PodReads:
 
     Args:
         domain: Domain of the fleet.
+        fleet: Verifies the reports.
         services: The services to read, or none for all of them.
         only_reports: See `FleetReader`.
 
     Attributes:
         known: The known pods by the key of their instance, oldest first.
-        is_refused: Whether the account may not use SCAN.
-        searched_from: Boot time at which the last complete pass began, or None.
-        unread: Number of new names that this read has seen but not verified.
-        junk: Number of invalid keys and reports that this read has seen.
+        search: Finds new names.
     """
 
-    def __init__(self, domain: str, services: frozenset[str], *, only_reports: bool) -> None:
-        self._domain, self._services, self._only_reports = domain, services, only_reports
+    def __init__(
+        self, domain: str, fleet: Fleet, services: frozenset[str], *, only_reports: bool
+    ) -> None:
+        self._fleet, self._services, self._only_reports = fleet, services, only_reports
         self.known: dict[KeyId, KnownPod] = {}
+        self.search = PodSearch(domain, services, self._is_new, finds_junk=not only_reports)
         self._holders: dict[PodKeys, KnownPod] = {}
         self._postponed: dict[PodKeys, int] = {}  # name -> the read in which it was tried
-        self._removable: list[str | bytes] = []
         self._found: dict[PodKeys, tuple[Offer, NonceEntry | None]] = {}
         self._entries: list[tuple[KnownPod, NonceEntry]] = []
-        self._taken: Counter[str] = Counter()
-        self._read = self._share = 0
-        self._began = BootNs(0)
-        self._may_write = False
-        self.is_refused = False
-        self.searched_from: BootNs | None = None
-        self.unread = self.junk = 0
+        self._due: list[KnownPod] = []
+        self._read = self._new_left = self._reports_read = self._unchecked = self._invalid = 0
+
+    @property
+    def unread(self) -> int:
+        """The number of new names that this read has seen but not verified."""
+        return self._unchecked + self.search.unread
+
+    @property
+    def junk(self) -> int:
+        """The number of invalid keys and reports that this read has seen."""
+        return self._invalid + self.search.junk
+
+    @property
+    def reads_for_all(self) -> int:
+        """How many reads like this one it takes to look at the report of each known pod."""
+        is_cut_short = 0 < self._reports_read < len(self.known) and self._due
+        return math.ceil(len(self.known) / self._reports_read) if is_cut_short else 1
 
     def begin(self, share: int, now: Now, *, may_write: bool) -> None:
         """Begin a read in which up to `share` reports of this peer are verified."""
         self._read += 1
-        self._share, self._began, self._may_write = share, now.boot, may_write
-        self._found, self._entries, self._taken = {}, [], Counter()
-        self.unread = self.junk = 0
+        self._found, self._entries = {}, []
+        self._reports_read = self._unchecked = self._invalid = 0
+        self.search.begin(share, now.boot, may_write=may_write)
+        # Known pods leave a quarter of the share to new ones, and half while some are waiting.
+        kept = 0 if self._only_reports else math.ceil(share / (2 if self.search.unread else 4))
+        due_max = max(1, share - kept)
+        self._due = _in_fair_order(self.known.values(), lambda pod: pod.checked_in)[:due_max]
+        self._new_left = share if self._only_reports else max(1, share - len(self._due))
+
+    def was_read(self, pod: KnownPod) -> bool:
+        """Return whether this read has got the nonce entry of a pod."""
+        return pod.entry_read_in == self._read
 
     def read_known(self) -> Steps:
-        """Read the nonce entries of all known pods, and as many reports as can be verified."""
-        while True:
-            if self.known:
-                pods = [] if self._only_reports else list(self.known.values())
-                due = self._due_reports()
-                commands = [_get_entry(pod.keys) for pod in pods]
-                replies = yield Batch([*commands, *(_get_report(pod.keys) for pod in due)])
-                for pod, reply in zip(pods, replies or (), strict=False):
-                    if entry := _entry(reply):
-                        self._entries.append((pod, entry))
-                for pod, reply in zip(due, (replies or ())[len(pods) :], strict=False):
-                    pod.checked_in = pod.checked_in if reply else self._read
-                    self._offer(pod.keys, reply, None)
-            yield None
+        """Read the nonce entries of the known pods, and the reports that are due, for one read."""
+        for pods, due in self._batches_of_known():
+            commands = [_get_entry(pod.keys) for pod in pods]
+            replies = yield Batch([*commands, *(_get_report(pod.keys) for pod in due)])
+            if replies is None:
+                break
+            for pod, reply in zip(pods, replies, strict=False):
+                pod.entry_read_in = self._read
+                if entry := _entry(reply):
+                    self._entries.append((pod, entry))
+            for pod, reply in zip(due, replies[len(pods) :], strict=False):
+                pod.checked_in = pod.checked_in if reply else self._read
+                self._offer(pod.keys, reply, None)
+            self._reports_read += len(due)
+        yield None
 
-    def search(self) -> Steps:
+    def read_new(self) -> Steps:
         """Look for new names, pass after pass, and read their reports."""
-        start = pod_keys.prefix(self._domain) + _match_services(self._services)
-        pattern = f"{start}*:{Kind.REPORT.value}" if self._only_reports else f"{start}*"
-        cursor, began, count = b"0", self._began, SCAN_COUNT
         while True:
-            began = self._began if cursor == b"0" else began
-            scan = ("SCAN", cursor, "MATCH", pattern, "COUNT", str(count))
-            replies = yield Batch([*self._take_removals(), scan], SCAN_MAX_BYTES)
-            self.is_refused = replies is not None and is_denied(replies[-1])
-            page = None if replies is None else _page(replies[-1])
-            if page is None:
-                count = count if self.is_refused else max(1, count // 4)
-                for _ in range(REFUSED_READS if self.is_refused else 1):
+            if not self.search.on_replies((yield self.search.next_batch())):
+                for _ in range(REFUSED_READS if self.search.is_refused else 1):
                     yield None
-                continue
-            cursor, count = page[0], min(SCAN_COUNT, count * 2)
-            if new := self._choose_new(page[1]):
-                commands = [get(pod) for pod in new for get in (_get_entry, _get_report)]
-                replies = yield Batch(commands)
-                if replies is None:
-                    self.unread += len(new)
+            elif not self.search.is_pass_over:
+                yield from self._read_waiting(BATCH_REPORTS)
+            else:
+                read, count = self._read, self._new_left if self._only_reports else BATCH_REPORTS
+                while self._read == read and (yield from self._read_waiting(count)):
+                    pass
+                if self._read == read:  # otherwise the time was over, and the next pass is due
                     yield None
-                    continue
-                for pod, entry, raw in zip(new, replies[::2], replies[1::2], strict=True):
-                    self._offer(pod, raw, _entry(entry))
-            if cursor == b"0":
-                self.searched_from = began
-                yield None
 
     def offers(self) -> list[Offer]:
         """Return the reports that were read, in the order in which they are to be verified."""
@@ -156,34 +163,34 @@ class PodReads:
             (known if keys in self._holders else new)[keys.service].append(offer)
         return in_turn(in_turn((known[name], new[name])) for name in {**known, **new})
 
-    def settle(self, fleet: Fleet, now: Now) -> None:
+    def settle(self, now: Now) -> None:
         """Update the known names after the fleet has judged the offers."""
         for pod, entry in self._entries:
             self._set_entry(pod, entry, now)
         for keys, (offer, first_entry) in self._found.items():
             if offer.is_checked:
-                self._settle_name(keys, offer.report, first_entry, fleet, now)
+                self._settle_name(keys, offer.report, first_entry, now)
             elif keys not in self._holders:
-                self.unread += 1
-        for key_id in [key_id for key_id in self.known if key_id not in fleet]:
+                self._unchecked += 1
+        for key_id in [key_id for key_id in self.known if key_id not in self._fleet]:
             keys = self._unbind(key_id)
-            self._remove((keys.report, keys.nonce))
+            self.search.remove((keys.report, keys.nonce))
         for keys in list(self._postponed)[:-REMEMBERED_MAX]:
             del self._postponed[keys]
 
     def _settle_name(
-        self, keys: PodKeys, report: Report | None, entry: NonceEntry | None, fleet: Fleet, now: Now
+        self, keys: PodKeys, report: Report | None, entry: NonceEntry | None, now: Now
     ) -> None:
         holder = self._holders.get(keys)
         if holder is not None:
             holder.checked_in = self._read
         if report is None:
-            self.junk += 1
-            self._remove((keys.report, keys.nonce))
+            self._invalid += 1
+            self.search.remove((keys.report, keys.nonce))
         elif holder is not None and holder.report.key_id == report.key_id:
             if not is_newer(holder.report.body, report.body):
                 holder.report = report
-        elif report.key_id in fleet and (bound := self._bind(keys, report, entry)):
+        elif report.key_id in self._fleet and (bound := self._bind(keys, report, entry)):
             self._set_entry(bound, entry, now)
         # A name that lost against a copy may be the pod's own, so the next read tries it again.
         has_rival = report is not None and report.key_id in self.known
@@ -191,44 +198,40 @@ class PodReads:
             self._postponed.pop(keys, None)
             self._postponed[keys] = self._read
 
-    def _due_reports(self) -> list[KnownPod]:
-        """Return the pods whose reports are read this time.
+    def _batches_of_known(self) -> Iterator[tuple[list[KnownPod], list[KnownPod]]]:
+        """Return for each batch the pods whose entries are read, and those whose reports are."""
+        if self._only_reports:
+            yield from [([], self._due)] if self._due else []
+            return
+        ordered = iter(_in_fair_order(self.known.values(), lambda pod: pod.entry_read_in))
+        due, is_first = iter(self._due), True
+        while True:
+            pods = list(islice(ordered, BATCH_REPORTS if is_first else BATCH_ENTRIES))
+            count = BATCH_REPORTS // 2 if len(pods) == BATCH_ENTRIES else BATCH_REPORTS
+            reports, is_first = list(islice(due, count)), False
+            if not pods and not reports:
+                return
+            yield pods, reports
 
-        In each service, every third place goes to the pods that have been known longest. So
-        instances that one of them invents later can't use up the share of the service.
-        """
-        services: defaultdict[str, list[KnownPod]] = defaultdict(list)
-        for pod in self.known.values():
-            services[pod.keys.service].append(pod)
-        queues = []
-        for pods in services.values():
-            waiting = sorted(pods, key=lambda pod: (pod.checked_in, pod.keys.name))
-            mixed = in_turn((pods, waiting[::2], waiting[1::2]))
-            queues.append(list({id(pod): pod for pod in mixed}.values()))
-        queues.sort(key=lambda queue: max(pod.checked_in for pod in queue))
-        return in_turn(queues)[: self._share]
-
-    def _choose_new(self, keys: Iterable[bytes]) -> list[PodKeys]:
-        services: defaultdict[str, list[PodKeys]] = defaultdict(list)
-        for key in keys:
-            parsed = pod_keys.parse_key(self._domain, key)
-            if parsed is None:
-                # The prefix is checked so that a peer can't have other keys removed.
-                if key.startswith(pod_keys.prefix(self._domain).encode()):
-                    self.junk += 1
-                    self._remove((key,))
-            elif parsed.kind is Kind.REPORT and self._is_new(parsed.pod):
-                services[parsed.pod.service].append(parsed.pod)
-        shares = (pods[: self._share - self._taken[name]] for name, pods in services.items())
-        chosen = in_turn(shares)[: NEW_SHARES * self._share - self._taken.total()]
-        self._taken.update(pod.service for pod in chosen)
-        self.unread += sum(map(len, services.values())) - len(chosen)
-        return chosen
+    def _read_waiting(self, count: int) -> Generator[Batch, Replies, bool]:
+        """Read up to `count` new names. Return whether any was waiting and the peer has replied."""
+        taken = self.search.take(min(count, self._new_left))
+        if not (new := [pod for pod in taken if self._is_new(pod)]):
+            return bool(taken)
+        replies = yield Batch([get(pod) for pod in new for get in (_get_entry, _get_report)])
+        self._new_left -= len(new)
+        if replies is None:
+            self._unchecked += len(new)
+            return False
+        for pod, entry, raw in zip(new, replies[::2], replies[1::2], strict=True):
+            self._offer(pod, raw, _entry(entry))
+        return True
 
     def _is_new(self, pod: PodKeys) -> bool:
         tried_in = self._postponed.get(pod)
         return (
             pod not in self._holders
+            and pod not in self._found
             and (not self._services or pod.service in self._services)
             and (tried_in is None or self._read - tried_in >= POSTPONED_READS)
         )
@@ -236,6 +239,8 @@ class PodReads:
     def _offer(self, keys: PodKeys, reply: BatchReply, entry: NonceEntry | None) -> None:
         if isinstance(reply, bytes) and reply:  # GETRANGE returns nothing for a missing key
             self._found[keys] = Offer(reply, keys.service), entry
+            if not self._only_reports:
+                self._fleet.verify_early(reply)
 
     def _bind(self, keys: PodKeys, report: Report, entry: NonceEntry | None) -> KnownPod | None:
         if (first := self.known.get(report.key_id)) is not None:
@@ -250,7 +255,8 @@ class PodReads:
             self._unbind(report.key_id)
         if (other := self._holders.get(keys)) is not None:
             self._unbind(other.report.key_id)
-        pod = KnownPod(keys, report, changed_in=self._read, checked_in=self._read)
+        read = self._read
+        pod = KnownPod(keys, report, changed_in=read, checked_in=read, entry_read_in=read)
         self.known[report.key_id] = self._holders[keys] = pod
         return pod
 
@@ -263,23 +269,27 @@ class PodReads:
         if entry is not None and entry != pod.entry:
             pod.entry, pod.changed_in, pod.changed_at = entry, self._read, now.boot
 
-    def _remove(self, keys: Sequence[str | bytes]) -> None:
-        if self._may_write and len(self._removable) < REMEMBERED_MAX:
-            self._removable += keys
 
-    def _take_removals(self) -> list[WriteCommand]:
-        keys, self._removable = self._removable, []
-        return [("UNLINK", *keys)] if keys and self._may_write else []
+def _in_fair_order(pods: Iterable[KnownPod], read_in: Callable[[KnownPod], int]) -> list[KnownPod]:
+    """Return the pods in turn by service, beginning with those that were read longest ago.
+
+    In each service, every third place goes to the pods that have been known longest. So instances
+    that one of them invents later can't use up the places of the service. The secret names differ
+    between peers, so each peer begins with other pods.
+    """
+    services: defaultdict[str, list[KnownPod]] = defaultdict(list)
+    for pod in pods:
+        services[pod.keys.service].append(pod)
+    queues = []
+    for oldest_first in services.values():
+        waiting = sorted(oldest_first, key=lambda pod: (read_in(pod), pod.keys.name))
+        mixed = in_turn((oldest_first, waiting[::2], waiting[1::2]))
+        queues.append(list({id(pod): pod for pod in mixed}.values()))
+    return in_turn(sorted(queues, key=lambda queue: max(map(read_in, queue))))
 
 
 def _repeats_nonce(entry: NonceEntry | None, report: Report) -> bool:
     return entry is not None and report.body.nonce.startswith(entry.nonce.hex())
-
-
-def _match_services(services: Iterable[str]) -> str:
-    """Return a pattern for the start of these names, so that a peer sends few names of others."""
-    columns = zip(*(f"{service}:" for service in services), strict=False)
-    return "".join("[\\" + "\\".join(sorted(set(letters))) + "]" for letters in columns)
 
 
 def _get_entry(pod: PodKeys) -> WriteCommand:
@@ -292,11 +302,3 @@ def _get_report(pod: PodKeys) -> WriteCommand:
 
 def _entry(reply: BatchReply) -> NonceEntry | None:
     return fleet_leaves.parse_entry(reply) if isinstance(reply, bytes) else None
-
-
-def _page(reply: BatchReply) -> tuple[bytes, list[bytes]] | None:
-    match reply:
-        case [bytes(cursor), list(keys)] if _CURSOR.fullmatch(cursor):
-            return cursor, values_in(keys)
-        case _:
-            return None

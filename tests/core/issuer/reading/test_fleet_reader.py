@@ -41,7 +41,11 @@ def test_a_reader_for_commands_writes_nothing_and_says_when_it_has_seen_all() ->
 
 def test_a_search_without_end_stops_after_a_number_of_batches() -> None:
     reader = FleetReader(DOMAIN, Fleet(DOMAIN, 10_000), 1000)
-    count = read(reader, lambda ask: PeerAnswered(ask.peer, ask.round, [[b"1", []]]), PEERS[:1])
+    count = read(
+        reader,
+        lambda ask: PeerAnswered(ask.peer, ask.round, [[b"1", []]] * len(ask.commands)),
+        PEERS[:1],
+    )
     assert (count, reader.is_complete) == (BATCHES_MAX + 1, False)
 
 

@@ -5,12 +5,12 @@ import pytest
 from sidecar.core.follower.events import PeerFailed
 from sidecar.core.issuer import fleet
 from sidecar.core.issuer.events import AskPeer, Condition, Lane
-from sidecar.core.issuer.reading import pod_reads
+from sidecar.core.issuer.reading import pod_reads, pod_search
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from tests.core.issuer_pods import Pod, start_pods
-from tests.core.issuer_world import BEAT, DOMAIN, PEERS, PROOFS, World
+from tests.core.issuer_world import BEAT, DOMAIN, PEERS, PROOFS, SETTING, World
 
 
 def put(world: World, key: str, value: bytes, peers=PEERS) -> None:
@@ -128,7 +128,7 @@ def test_known_pods_are_covered_while_the_search_fails() -> None:
 
 
 def test_a_long_search_is_spread_over_beats_and_finds_the_new_pod(monkeypatch) -> None:
-    monkeypatch.setattr(pod_reads, "SCAN_COUNT", 4)
+    monkeypatch.setattr(pod_search, "SCAN_COUNT", 4)
     world = World()
     for number in range(400):
         put(world, PodKeys(DOMAIN, "evil", f"{number:032x}").log(0), b"x")
@@ -152,6 +152,71 @@ def test_invented_instances_do_not_use_up_the_budget_of_others(monkeypatch) -> N
         before, made = world.issuer.fleet.verified, world.must_beat()
         assert (sibling.is_covered(made), other.is_covered(made)) == (True, True)
         assert world.issuer.fleet.verified - before <= 12
+
+
+def slow_down(world: World, ms_for_each: float) -> None:
+    """Let each command to a peer and each signature take time, as on a busy machine."""
+    answer, verified = world.answer, [world.issuer.fleet.verified]
+
+    def slowly(command):
+        verified.append(world.issuer.fleet.verified)
+        commands = len(command.commands) if isinstance(command, AskPeer) else 0
+        world.ms += round(ms_for_each * (commands + 10 * (verified[-1] - verified[-2])))
+        return answer(command)
+
+    world.answer = slowly
+
+
+@pytest.fixture
+def small_batches(monkeypatch) -> None:
+    monkeypatch.setattr(pod_reads, "BATCH_REPORTS", 8)
+    monkeypatch.setattr(pod_reads, "BATCH_ENTRIES", 16)
+
+
+@pytest.mark.usefixtures("small_batches")
+def test_invented_instances_do_not_delay_a_beat_on_a_slow_machine() -> None:
+    world = World()
+    honest = [Pod(world, 1, "evil").write(), *start_pods(world, range(2, 8))]
+    world.must_beat()
+    invented = start_pods(world, range(10, 110), "evil")
+    world.must_beat()
+    assert world.must_beat().body.fleet.size == 107
+    slow_down(world, 0.5)
+    for round_ in range(4):
+        for pod in (*invented, *honest):
+            pod.write()
+        for number in range(200):
+            put(world, PodKeys(DOMAIN, "evil", f"{round_:02}{number:030}").report, invented[0].raw)
+        began, made = world.ms + SETTING.interval_ms, world.must_beat()
+        assert world.ms - began < SETTING.interval_ms
+        assert all(pod.is_covered(made) for pod in honest)
+
+
+@pytest.mark.usefixtures("small_batches")
+def test_the_pods_of_a_large_service_take_turns_if_the_time_is_too_short_for_all() -> None:
+    world = World()
+    pods = start_pods(world, range(1, 101))
+    world.must_beat()
+    world.must_beat()
+    slow_down(world, 0.5)
+    covered = []
+    for number in range(3):
+        for pod in pods:
+            pod.write_nonce(bytes([number]) * 16)
+        made = world.must_beat()
+        covered.append({pod.name for pod in pods if pod.is_covered(made)})
+    assert max(map(len, covered)) < 100
+    assert len(set().union(*covered)) == 100
+    assert world.issuer.fleet.delay_ms > 2 * SETTING.interval_ms, "or they would be shown as silent"
+
+
+def test_a_new_pod_does_not_wait_behind_the_invented_names_of_another_service(monkeypatch) -> None:
+    monkeypatch.setattr(fleet, "NEW_MAX", 12)
+    world = World()
+    for number in range(200):
+        put(world, PodKeys(DOMAIN, "evil", f"{number:032}").report, b"x")
+    assert Pod(world, 1).write().is_covered(world.must_beat())
+    assert world.issuer.reports.unread == 197
 
 
 def test_nonce_entries_keep_a_pod_only_while_its_report_is_recent() -> None:
