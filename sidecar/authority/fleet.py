@@ -104,22 +104,24 @@ class FleetReader:
             return [*gaps, f"the peers hold too many reports; {self.core.unread:,} were not read"]
         return [*gaps, "the search for instances on the peers did not finish"]
 
-    async def read(self, now: Now) -> list[Member]:
+    async def read(self, now: Now, *, only_known: bool = False) -> list[Member]:
         """Read all peers once. Return the instances that reported recently, by name."""
-        await self.fetch(now)
+        await self.fetch(now, only_known=only_known)
         return self.verify(now)
 
-    async def fetch(self, now: Now, quorum: int | None = None) -> None:
+    async def fetch(self, now: Now, quorum: int | None = None, *, only_known: bool = False) -> None:
         """Get the reports, and verify nothing yet.
 
         Args:
             now: Both clocks.
             quorum: After so many peers have answered, the others get only a little more time.
+            only_known: Whether pods that no earlier read has found are left unread.
         """
         loop, answered = asyncio.get_running_loop(), []
         began_s, self.failures = loop.time(), {}
         queues = {peer.id: deque[AskPeer]() for peer in self._peers}
-        for ask in self.core.begin([PeerId(peer.id) for peer in self._peers], now):
+        names = [PeerId(peer.id) for peer in self._peers]
+        for ask in self.core.begin(names, now, only_known=only_known):
             queues[ask.peer].append(ask)
 
         def take(event: PeerAnswered | PeerFailed) -> None:

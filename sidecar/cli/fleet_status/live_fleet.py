@@ -51,10 +51,10 @@ class LiveFleet(FleetWatch):
         """Peer -> why it did not answer the last read."""
         return self.reader.failures
 
-    async def read(self) -> list[Instance]:
+    async def read(self, *, only_known: bool = False) -> list[Instance]:
         """Read all peers once, and return the instances."""
         now = clock.now()
-        return self.update(await self.reader.read(now), now)
+        return self.update(await self.reader.read(now, only_known=only_known), now)
 
     async def settle(self) -> list[Instance]:
         """Read until each sidecar has sent a new report or is silent, and return the instances."""
@@ -63,6 +63,9 @@ class LiveFleet(FleetWatch):
         await self._read_with_note()
         while not self.is_settled and await self.poll(ends_s):
             pass
+        # If one service floods the peers, each read is slow and finds further sidecars.
+        if not self.is_settled and self.reader.core.unread:
+            await self.read(only_known=True)
         return self.instances
 
     async def poll(self, ends_s: float) -> bool:

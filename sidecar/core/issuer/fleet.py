@@ -191,7 +191,7 @@ class Fleet:
         self._drop(now.boot)
         longest = max(len(self._members), *map(len, offers)) if offers else 0
         updates = math.ceil(min(longest, 2 * self.instances_max) / max(1, share))
-        updates = max(updates, reads_for_all)
+        updates = max(1, updates, reads_for_all)
         if self._updated_at is not None:
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
         self._updated_at = now.boot

@@ -133,6 +133,7 @@ class FleetReader:
         writes: Sequence[WriteCommand] = (),
         *,
         may_write: bool = False,
+        only_known: bool = False,
     ) -> list[AskPeer]:
         """Begin a read, and return its first batches.
 
@@ -141,6 +142,7 @@ class FleetReader:
             now: Both clocks.
             writes: Commands to run on each peer before its hash is read. They may be refused.
             may_write: Whether junk is removed from the peers.
+            only_known: Whether the reports of pods that no earlier read has found are left unread.
         """
         for peer in peers:
             if peer not in self._peers:
@@ -154,7 +156,7 @@ class FleetReader:
         share, hashed = self._fleet.share(len(peers)), self._fleet.names_in_hash
         asks = []
         for reads in self._asked.values():
-            reads.pods.begin(share, now, may_write=may_write)
+            reads.pods.begin(share, now, may_write=may_write, only_known=only_known)
             reads.hash.begin(hashed, share, writes, may_write=may_write)
             reads.tasks[0].steps, reads.tasks[0].next_batch = reads.pods.read_known(), None
             if not may_write:  # only the cleanup updates these

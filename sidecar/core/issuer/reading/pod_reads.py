@@ -88,6 +88,7 @@ class PodReads:
         self._postponed: dict[PodKeys, int] = {}  # name -> the read in which it was tried
         self._found: dict[PodKeys, tuple[Offer, NonceEntry | None]] = {}
         self._entries: list[tuple[KnownPod, NonceEntry]] = []
+        self._flooding: dict[str, int] = {}  # service -> the read with its last invalid report
         self._due: list[KnownPod] = []
         self._read = self._new_left = self._reports_read = self._unchecked = self._invalid = 0
 
@@ -104,20 +105,23 @@ class PodReads:
     @property
     def reads_for_all(self) -> int:
         """How many reads like this one it takes to look at the report of each known pod."""
-        is_cut_short = 0 < self._reports_read < len(self.known) and self._due
-        return math.ceil(len(self.known) / self._reports_read) if is_cut_short else 1
+        return math.ceil(len(self.known) / self._reports_read) if self._reports_read else 1
 
-    def begin(self, share: int, now: Now, *, may_write: bool) -> None:
+    def begin(self, share: int, now: Now, *, may_write: bool, only_known: bool) -> None:
         """Begin a read in which up to `share` reports of this peer are verified."""
         self._read += 1
         self._found, self._entries = {}, []
         self._reports_read = self._unchecked = self._invalid = 0
-        self.search.begin(share, now.boot, may_write=may_write)
+        since = self._read - POSTPONED_READS
+        self._flooding = {name: read for name, read in self._flooding.items() if read >= since}
+        self.search.begin(share, self._flooding, now.boot, may_write=may_write)
         # Known pods leave a quarter of the share to new ones, and half while some are waiting.
         kept = 0 if self._only_reports else math.ceil(share / (2 if self.search.unread else 4))
         due_max = max(1, share - kept)
         self._due = _in_fair_order(self.known.values(), lambda pod: pod.checked_in)[:due_max]
         self._new_left = share if self._only_reports else max(1, share - len(self._due))
+        if only_known:
+            self._new_left = 0
 
     def was_read(self, pod: KnownPod) -> bool:
         """Return whether this read has got the nonce entry of a pod."""
@@ -186,6 +190,7 @@ class PodReads:
             holder.checked_in = self._read
         if report is None:
             self._invalid += 1
+            self._flooding[keys.service] = self._read
             self.search.remove((keys.report, keys.nonce))
         elif holder is not None and holder.report.key_id == report.key_id:
             if not is_newer(holder.report.body, report.body):

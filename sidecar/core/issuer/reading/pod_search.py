@@ -6,11 +6,13 @@ Rules:
   A long pass continues over several reads.
 * New names wait until their reports are read. Each service has a limited queue of its own, and the
   shortest queues come first. So a service that invents names delays only its own new pods.
+* While a service writes invalid reports, its queue is short, and its other new reports are removed
+  unread. That is much cheaper than verifying them, so they can't pile up. A real pod writes again.
 * In each read, one page of a second SCAN looks at all keys of pods, to find junk.
 """
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.instant import BootNs
@@ -22,6 +24,7 @@ from sidecar.core.peers.replies import BatchReply
 
 SCAN_COUNT = 4096  # keys that the peer looks at for one SCAN
 JUNK_PART = 4  # and it looks at this many times fewer for junk
+SHORT_QUEUE = 64  # new names of a service that writes invalid reports
 SCAN_MAX_BYTES = 2 * 1024 * 1024
 REMEMBERED_MAX = 16_384  # names that wait for their turn, and keys that wait for their removal
 
@@ -53,6 +56,7 @@ class PodSearch:
         self._cursor = self._junk_cursor = b"0"
         self._count = SCAN_COUNT
         self._queues: dict[str, dict[PodKeys, None]] = {}
+        self._flooding: Container[str] = ()
         self._removable: list[str | bytes] = []
         self._queue_max = self._queued = self._dropped = self.junk = 0
         self._read_began = self._pass_began = BootNs(0)
@@ -69,8 +73,18 @@ class PodSearch:
         """The number of new names that wait, or that this read had no room for."""
         return self._queued + self._dropped
 
-    def begin(self, queue_max: int, now: BootNs, *, may_write: bool) -> None:
-        """Begin a read in which up to `queue_max` new names of each service can wait."""
+    def begin(
+        self, queue_max: int, flooding: Container[str], now: BootNs, *, may_write: bool
+    ) -> None:
+        """Begin a read.
+
+        Args:
+            queue_max: Number of new names of each service that can wait.
+            flooding: The services that have lately written invalid reports.
+            now: Boot time.
+            may_write: Whether keys are removed from the peer.
+        """
+        self._flooding = flooding if may_write else ()
         self._queue_max, self._read_began, self._may_write = queue_max, now, may_write
         self._is_junk_due = self._finds_junk
         self._dropped = self.junk = 0
@@ -130,7 +144,11 @@ class PodSearch:
             if parsed.pod in queue:
                 continue
             # The first name of a service has room even if other services have taken all of it.
-            if len(queue) >= self._queue_max or self._queued >= REMEMBERED_MAX * (2 - bool(queue)):
+            room = REMEMBERED_MAX if queue else 2 * REMEMBERED_MAX
+            if parsed.pod.service in self._flooding and len(queue) >= SHORT_QUEUE:
+                self._dropped += 1
+                self.remove((key,))
+            elif len(queue) >= self._queue_max or self._queued >= room:
                 self._dropped += 1
             else:
                 self._queues.setdefault(parsed.pod.service, queue)[parsed.pod] = None

@@ -219,6 +219,21 @@ def test_a_new_pod_does_not_wait_behind_the_invented_names_of_another_service(mo
     assert world.issuer.reports.unread == 197
 
 
+def test_a_flood_of_invalid_reports_is_removed_faster_than_it_could_be_verified(monkeypatch):
+    monkeypatch.setattr(fleet, "NEW_MAX", 30)
+    monkeypatch.setattr(pod_search, "SHORT_QUEUE", 5)
+    world = World()
+    sibling = Pod(world, 1, "evil").write()
+    world.must_beat()
+    for number in range(200):
+        put(world, PodKeys(DOMAIN, "evil", f"{number:032}").report, b"x")
+    others = start_pods(world, range(2, 42))
+    for _ in range(12):
+        made = world.must_beat()
+    assert all(pod.is_covered(made) for pod in (sibling, *others))
+    assert sum(key.endswith(":report") for key in world.peers[PEERS[0]].strings) == 41
+
+
 def test_nonce_entries_keep_a_pod_only_while_its_report_is_recent() -> None:
     world = World()
     pod, sizes = Pod(world, 1).write(), []
