@@ -90,14 +90,15 @@ peers:
   tolerations: []
   priorityClassName: ""
 
-# Keeps the audit logs of pods that are gone. Gates log in with the Secret epochgate-log-store (key
-# token). They go on serving while the log store is away.
+# Keeps the audit logs of pods that are gone. The token of each service is derived from the Secret
+# epochgate-log-store-master (key master). Gates go on serving while the log store is away.
 logStore:
   enabled: true
   # Age at which the log store deletes records. "0" sets no limit.
   retention: 720h
-  # If its volume is nearly full, the log store deletes the oldest records of at least this age. With
-  # "0" it refuses new records instead, and each gate closes when its own log is full.
+  # If its volume is nearly full, the log store deletes the oldest records of at least this age, of
+  # services that have more than an equal part. With "0" it only refuses new records, and each gate
+  # closes when its own log is full.
   minRetention: 24h
   storage: {size: 50Gi, className: ""}
   resources:

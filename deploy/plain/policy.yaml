@@ -22,6 +22,9 @@ spec:
         object.metadata.?labels[?'epochgate.io/service']
         .or(object.metadata.?labels[?'app.kubernetes.io/name'])
         .or(object.metadata.?labels[?'app']).orValue('')
+    - name: tokenKey
+      expression: >-
+        'TOKEN.' + variables.service
     - name: mode
       expression: >-
         namespaceObject.metadata.?labels[?'pod-security.kubernetes.io/enforce'].orValue('') in ['baseline', 'restricted']
@@ -279,7 +282,7 @@ spec:
                 old.contains("17011,17014") ? old : old + (old == '' ? '' : ',') + "17011,17014")[0]},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"downwardAPI": dyn({"items": dyn([dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.annotations['epochgate.io/config']")}), "path": dyn("sidecar.yaml")}), dyn({"fieldRef": dyn({"apiVersion": dyn("v1"), "fieldPath": dyn("metadata.annotations['epochgate.io/trust']")}), "path": dyn("trust.json")})])}), "name": dyn("epochgate-config")}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"name": dyn("epochgate-credentials"), "secret": dyn({"optional": dyn(true), "secretName": dyn("epochgate-credentials")})}},
-            JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"name": dyn("epochgate-accounts"), "secret": dyn({"items": dyn([dyn({"key": dyn(variables.service), "path": dyn("password")})]), "optional": dyn(true), "secretName": dyn("epochgate-accounts")})}},
+            JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"name": dyn("epochgate-accounts"), "secret": dyn({"items": dyn([dyn({"key": dyn(variables.service), "path": dyn("password")}), dyn({"key": dyn(variables.tokenKey), "path": dyn("token")})]), "optional": dyn(true), "secretName": dyn("epochgate-accounts")})}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"emptyDir": dyn({"sizeLimit": dyn("10Gi")}), "name": dyn("epochgate-state")}},
             JSONPatch{op: 'add', path: '/spec/volumes/-', value: {"emptyDir": dyn({"sizeLimit": dyn("1Mi")}), "name": dyn("epochgate-no-token")}},
             JSONPatch{op: 'add', path: '/spec/terminationGracePeriodSeconds', value: variables.gracePeriod}

@@ -30,7 +30,7 @@ data:
         retention: 72h
         diskBudget: 8GiB
         sinks:
-          - {name: log-store, kind: log-store, url: "http://epochgate-log-store:17015/v1/records", tokenFile: /etc/epochgate/credentials/token}
+          - {name: log-store, kind: log-store, url: "http://epochgate-log-store:17015/v1/records", tokenFile: /etc/epochgate/credentials/log-store}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -100,7 +100,9 @@ spec:
             defaultMode: 0440
             sources:
               - secret: {name: epochgate-accounts, items: [{key: chat, path: password}]}
-              - secret: {name: epochgate-log-store}
+              # The gate uses the token of its service if there is one, and else the shared token.
+              - secret: {name: epochgate-accounts, optional: true, items: [{key: TOKEN.chat, path: token}]}
+              - secret: {name: epochgate-log-store, optional: true, items: [{key: token, path: log-store}]}
         - name: state
           emptyDir: {sizeLimit: 10Gi}
 ---

@@ -108,11 +108,7 @@ def _is_log_store(file: Path) -> bool:
 
 def _check_log_store(file: Path, *, strict: bool) -> None:
     loaded = read_log_store(file, os.environ)
-    warnings = list(loaded.warnings)
-    try:
-        loaded.config.token_file.load()
-    except ValueError as error:
-        warnings.append(Problem("spec.tokenFile", str(error), ""))
+    warnings = [*loaded.warnings, *loaded.config.secret_problems()]
     if strict and warnings:
         raise ConfigError(warnings)
     _print_problems("warning", warnings)

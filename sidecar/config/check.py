@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from sidecar.config.problem import Problem
-from sidecar.config.roles import console
+from sidecar.config.roles import console, log_store
 from sidecar.config.roles.console import ConsoleConfig
 from sidecar.config.sections import (
     Address,
@@ -47,6 +47,7 @@ def within_file(values: Mapping[str, Any], origins: Mapping[str, str]) -> list[P
         *_sinks(values),
         *_witnesses(values),
         *console.find_errors(values),
+        *log_store.find_errors(values),
     ]
     return [
         Problem(f"spec.{path}", message, origins.get(f"spec.{path}", ""))

@@ -298,7 +298,7 @@ class _ConfigReader:
             return None
         try:
             made = value.MAKERS[field.unit](values)
-            if isinstance(made, PeerAddress):
+            if isinstance(made, PeerAddress | Sink):
                 made = pod_account.apply(made, self.values, self.environment, files=self.files)
             if self.files and isinstance(made, PeerAddress | Sink):
                 made = value.check_files(made)

@@ -75,6 +75,7 @@ def placeholders(pod: Object, mode: Mode, template: Template) -> dict[str, str]:
     tcp_ports = [port["containerPort"] for port in _ports(workloads) if _is_tcp(port)]
     return {
         "service": service_of(pod),
+        "tokenKey": names.token_key(service_of(pod)),
         "mode": mode,
         "inbound": template.modes[mode].inbound,
         "transparent": template.modes[mode].transparent,

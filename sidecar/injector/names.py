@@ -19,7 +19,13 @@ CREDENTIALS_SECRET: Final = "epochgate-credentials"  # noqa: S105, only its name
 ACCOUNTS_SECRET: Final = "epochgate-accounts"  # noqa: S105, with a key for each service
 GATE_SECRETS: Final = (CREDENTIALS_SECRET, ACCOUNTS_SECRET)
 SHARED_PASSWORD_KEY: Final = "reader"  # noqa: S105, in CREDENTIALS_SECRET
+SHARED_TOKEN_KEY: Final = "log-store"  # noqa: S105, in CREDENTIALS_SECRET
 
 SYSTEM_NAMESPACE: Final = "epochgate-system"  # of the Helm release, by default
 TEMPLATE_CONFIG_MAP: Final = "epochgate-pod-template"
 TEMPLATE_KEY: Final = "pod.yaml"
+
+
+def token_key(service: str) -> str:
+    """Return the key of a log store token in `ACCOUNTS_SECRET`. No service can have this name."""
+    return f"TOKEN.{service}"

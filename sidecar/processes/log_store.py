@@ -3,6 +3,7 @@
 import asyncio
 import os
 import sys
+from collections.abc import Callable
 from contextlib import AsyncExitStack
 from pathlib import Path
 
@@ -11,8 +12,11 @@ from aiohttp import web
 from sidecar import __version__, clock
 from sidecar.audit.store.receiver import PATH, Receiver
 from sidecar.audit.store.store import Report, Store
+from sidecar.audit.store.tokens import Tokens
 from sidecar.audit.write import journal_folder
 from sidecar.config import read
+from sidecar.config.credential_files import SecretFile
+from sidecar.config.problem import ConfigError
 from sidecar.config.roles.log_store import LogStoreConfig
 from sidecar.processes.parts.credential_renewal import RenewedToken
 from sidecar.processes.parts.ports import listen
@@ -39,7 +43,9 @@ async def run_log_store(path: Path) -> None:
     """
     loaded = read.read_log_store(path, os.environ)
     config = loaded.config
-    token = RenewedToken(config.token_file, "spec.tokenFile")
+    if problems := config.secret_problems():
+        raise ConfigError(problems)
+    tokens = Tokens(_follow(config.token_file), _follow(config.master_file))
     state_folder.prepare(config.state_dir)
     log = logs.setup(config.log_level, sys.stdout, lambda _level: None)
     log.info(logs.STARTED, version=__version__, role="log-store")
@@ -47,7 +53,7 @@ async def run_log_store(path: Path) -> None:
         log.warning(logs.SETTING_IGNORED, problem=str(problem))
     async with AsyncExitStack() as opened:
         store = _open_store(config, _make_report(log), opened)
-        receiver = Receiver(store, lambda: token.text, _make_report(log))
+        receiver = Receiver(store, tokens, _make_report(log))
         opened.callback(receiver.close)
         shutdown = finish_start(log)
         runner = await listen(_make_app(store, receiver, shutdown), config.public, log, "public")
@@ -57,6 +63,11 @@ async def run_log_store(path: Path) -> None:
             await shutdown.requested.wait()
             deleting.cancel()
     log.info(logs.STOPPED)
+
+
+def _follow(file: SecretFile | None) -> Callable[[], str]:
+    token = None if file is None else RenewedToken(file, f"spec.{file.key}")
+    return lambda: "" if token is None else token.text
 
 
 def _open_store(config: LogStoreConfig, report: Report, opened: AsyncExitStack) -> Store:
@@ -79,7 +90,7 @@ def _make_app(store: Store, receiver: Receiver, shutdown: Shutdown) -> web.Appli
     app = status_port.build(
         not_ready=lambda: None,
         state=state,
-        metrics=LogStoreMetrics(store, receiver.refused).render,
+        metrics=LogStoreMetrics(store, receiver).render,
         draining=shutdown.requested.is_set,
     )
     app.router.add_post(PATH, receiver.receive)

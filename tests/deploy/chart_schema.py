@@ -147,7 +147,13 @@ def _fleet():
             minRetention=shared("duration"),
             storage=shared("storage"),
             config=overlay(
-                "LogStoreConfig", "state", "listen", "tokenFile", "retention", "minRetention"
+                "LogStoreConfig",
+                "state",
+                "listen",
+                "masterFile",
+                "tokenFile",
+                "retention",
+                "minRetention",
             ),
             **POD,
         ),

@@ -10,7 +10,8 @@ NAMESPACE = "epochgate-system"
 DOMAIN = "example"
 GATED = {"epochgate.io/gate": "required"}
 OPTIONAL_SECRETS = [
-    f"epochgate-{name}" for name in ("digest-key", "redis-reader", "redis-master", "peer-accounts")
+    f"epochgate-{name}"
+    for name in ("digest-key", "redis-reader", "redis-master", "peer-accounts", "log-store")
 ]
 POD_SECURITY = "pod-security.kubernetes.io/enforce"
 
@@ -39,7 +40,7 @@ class Release:
         }
         return authorities | {
             "epochgate-redis-writer": {"writer": self.passwords["writer"]},
-            "epochgate-log-store": {"token": self.passwords["token"]},
+            "epochgate-log-store-master": {"master": self.passwords["token"]},
         }
 
     def install(self, values=None, *, chart=CHART):

@@ -9,11 +9,13 @@ import shutil
 import pytest
 import yaml
 
+from sidecar.audit.store.tokens import service_token
 from sidecar.cli.output import console
 from sidecar.cli.scaffold import accounts
 from tests.kubernetes.end_to_end.workload import manifests
 from tests.kubernetes.release import NAME, NAMESPACE
 
+STORE_MASTER = "epochgate-log-store-master"
 AUTHORITY_SECRET = "epochgate-authority-1"
 
 
@@ -56,7 +58,7 @@ def test_the_cluster_gets_only_the_keys_of_the_authorities(installed, cluster, a
         is_stored = base64.b64encode(file.read_bytes()).decode() in stored
         assert is_stored == file.parent.name.startswith("authority-"), file
     credentials = data(api, "epochgate-credentials", "shop")
-    assert credentials.keys() == {"log-store", "digest-key"}
+    assert credentials.keys() == {"digest-key"}
     assert credentials["digest-key"] == (folder / "passwords/digest-key").read_text()
     context = yaml.safe_load((folder / ".epochgate/context.yaml").read_text())
     assert context["kubeContext"] == cluster.kubectl("config", "current-context").stdout.strip()
@@ -66,10 +68,10 @@ def test_a_second_installation_keeps_a_key_that_was_rotated_in_the_cluster(insta
     folder, _ = installed
     rotated = {"stringData": {"beat.json": "newer"}}
     api.patch("Secret", AUTHORITY_SECRET, rotated, NAMESPACE)
-    token = data(api, "epochgate-log-store")
+    master = data(api, STORE_MASTER)
     assert install(cluster, folder).returncode == console.TIMED_OUT
     assert data(api, AUTHORITY_SECRET)["beat.json"] == "newer"
-    assert data(api, "epochgate-log-store") == token
+    assert data(api, STORE_MASTER) == master
 
 
 def test_another_fleet_of_the_same_name_does_not_replace_it(installed, cluster, api, tmp_path):
@@ -113,7 +115,8 @@ def test_a_namespace_gets_the_passwords_of_the_services_that_it_runs_and_permits
     cluster.run("epochgate", "cluster", "credentials", name)
     master = accounts.read_password(installed[0] / accounts.MASTER_FILE)
     password = accounts.service_password(master, "prod", "chat")
-    assert data(api, "epochgate-accounts", name) == {"chat": password}
+    token = service_token(data(api, STORE_MASTER)["master"], "chat")
+    assert data(api, "epochgate-accounts", name) == {"chat": password, "TOKEN.chat": token}
     for_peers = "".join(data(api, "epochgate-peer-accounts").values())
     assert "user prod/chat " in for_peers
     assert password not in for_peers
@@ -129,7 +132,7 @@ def test_a_service_keeps_the_shared_account_while_a_peer_lacks_its_own(cluster, 
     finally:
         api.delete("Secret", "epochgate-redis-reader", NAMESPACE)
     assert "keep the shared account: chat" in done.stdout
-    assert api.get("Secret", "epochgate-accounts", name) is None
+    assert data(api, "epochgate-accounts", name).keys() == {"TOKEN.chat"}
 
 
 @pytest.mark.usefixtures("installed")
@@ -139,7 +142,7 @@ def test_a_namespace_that_keeps_clients_out_is_not_opened(cluster, api):
     api.create({"kind": "NetworkPolicy", "metadata": {"name": "closed"}, "spec": closed}, name)
     assert "closed keeps out" in cluster.run("epochgate", "cluster", "credentials", name).stderr
     assert len(api.list("NetworkPolicy", name)) == 1
-    assert "log-store" in data(api, "epochgate-credentials", name)
+    assert "digest-key" in data(api, "epochgate-credentials", name)
 
 
 def test_credentials_say_where_the_chart_was_looked_for(cluster):

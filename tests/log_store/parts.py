@@ -18,6 +18,7 @@ from sidecar.audit.sinks.shipper import LogShipper
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.audit.store.receiver import PATH, Receiver
 from sidecar.audit.store.store import Store
+from sidecar.audit.store.tokens import Tokens
 from sidecar.audit.write import prune
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
@@ -34,7 +35,7 @@ from sidecar.signer import FileSigner
 from tests import builders
 from tests.audit.journals import BOOT, DENIAL, DIGEST_KEY, HEAD
 
-TOKEN = "the-token"
+TOKEN, MASTER = "the-token", "the-master"
 SEGMENT_BYTES = 2000  # four records
 
 
@@ -49,11 +50,13 @@ class Served:
         self.config = LogStoreConfig(folder, address, SecretFile("tokenFile", self.token_file))
         self.events = []
         self.port = 0
+        self.shared, self.master = TOKEN, MASTER
 
     async def start(self, **changes):
         self.config = replace(self.config, **changes)
         self.store = Store(self.config, self._report)
-        self.receiver = Receiver(self.store, lambda: TOKEN, self._report)
+        tokens = Tokens(lambda: self.shared, lambda: self.master)
+        self.receiver = Receiver(self.store, tokens, self._report)
         app = web.Application()
         app.router.add_post(PATH, self.receiver.receive)
         self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1)
@@ -80,7 +83,7 @@ class Served:
         return f"http://127.0.0.1:{self.port}{PATH}"
 
     def copy_of(self, pod):
-        return self.store.folder / "chat" / pod.key.name.rpartition("/")[2]
+        return self.store.folder / pod.service / pod.key.name.rpartition("/")[2]
 
     async def post(self, body, token=TOKEN, **headers):
         """Return the status and the JSON of the answer."""
@@ -93,12 +96,13 @@ class Served:
 
 
 class Pod:
-    """The log of one sidecar of the service `chat`."""
+    """The log of one sidecar."""
 
-    def __init__(self, folder, seed=b"one"):
+    def __init__(self, folder, seed=b"one", service="chat"):
+        self.service = service
         self.folder = folder / "audit"
         self.signer = FileSigner(hashlib.sha256(seed).digest())
-        self.name = report.instance_name("chat", self.signer.key_id)
+        self.name = report.instance_name(service, self.signer.key_id)
         self.key = NoteKey(f"epochgate/test/{self.name}", self.signer.public)
         self.lines = []
         self.events = []
@@ -148,7 +152,7 @@ class Pod:
         entries = feed.read(self.folder, cursor.start_of(self.key.name), len(self.lines)).entries
         entries = entries[first:end]
         header = upload.Header(
-            v=1, key=str(self.key), service="chat", pod="models/chat-1",
+            v=1, key=str(self.key), service=self.service, pod="models/chat-1",
             segments=tuple(entry.segment for entry in entries),
             checkpoint=self.signed(len(self.lines)),
         )  # fmt: skip
@@ -161,7 +165,9 @@ class Pod:
         """Run the real sink until the store has the whole log, or until it fails."""
         settings = sections.Sink("s", "log-store", url or served.url, token_file=served.token_file)
         thread, folders = in_thread("test"), {self.key.name: self.folder}
-        exporter = LogStorePost(settings, "chat", "models/chat-1", self.signer, folders, thread)
+        exporter = LogStorePost(
+            settings, self.service, "models/chat-1", self.signer, folders, thread
+        )
         signed_size = SignedSize(self.folder, self.key, clock.now)
         signed_size.update(signed_size.read())
         ended = asyncio.Event()

@@ -14,6 +14,7 @@ import click
 import pytest
 
 from sidecar.audit.store import listing
+from sidecar.audit.store.tokens import service_token
 from sidecar.cli.audit import stored_logs
 from sidecar.cli.main import main
 from sidecar.cli.options.journal_options import format_time
@@ -24,7 +25,7 @@ from sidecar.processes.log_store import run_log_store
 from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
 from tests.config import builders
 from tests.integration.harness import LIMIT_S
-from tests.log_store.parts import TOKEN, Pod, lines_of
+from tests.log_store.parts import MASTER, TOKEN, Pod, lines_of
 from tests.paths import ROOT
 from tests.valkey import free_port
 
@@ -39,7 +40,9 @@ class StoreProcess:
     def __init__(self, folder):
         self.logs = folder / "store" / "logs"
         self.config = folder / "log-store.yaml"
-        self.config.write_text(builders.LOG_STORE.replace(":0", f":{PORT}"))
+        self.config.write_text(
+            builders.LOG_STORE.replace(":0", f":{PORT}") + "  masterFile: master\n"
+        )
         (folder / "token").write_text(f"{TOKEN}\n")
         self.child = None
 
@@ -135,12 +138,18 @@ async def test_the_process_has_probes_and_metrics_and_follows_its_token_file(
         process.child.send_signal(signal.SIGHUP)
         await process.until("credentials_read")
         assert (await post(TOKEN), await post("next")) == (401, 200)
+        (tmp_path / "token").unlink()
+        (tmp_path / "master").write_text(f"{MASTER}\r\n")
+        process.child.send_signal(signal.SIGHUP)
+        for _ in ("token", "master"):
+            await process.until("credentials_read")
+        assert (await post("next"), await post(service_token(MASTER, "chat"))) == (401, 200)
         for path in ("/livez", "/readyz", "/v1/state", "/metrics"):
             async with session.get(path) as answer:
                 assert answer.status == 200
                 text = await answer.text()
     assert "epochgate_log_store_records_total 2.0" in text
-    assert 'epochgate_log_store_refused_batches_total{reason="token"} 1.0' in text
+    assert 'epochgate_log_store_refused_batches_total{reason="token"} 2.0' in text
     names, page = r"epochgate_log_store_\w+", (ROOT / "docs" / "log-store.md").read_text()
     assert set(re.findall(names, page)) == set(re.findall(names, text))
     second = await asyncio.to_thread(
@@ -220,7 +229,7 @@ async def test_the_metrics_divide_the_budget_into_used_and_free_space(served, po
     await pod.ship(served)
     sample = {
         family.name.removeprefix("epochgate_log_store_"): family.samples[0].value
-        for family in LogStoreMetrics(served.store, served.receiver.refused).collect()
+        for family in LogStoreMetrics(served.store, served.receiver).collect()
         if family.samples
     }
     assert (sample["logs"], sample["used_bytes"] + sample["free_bytes"]) == (1, 1_000_000)

@@ -113,7 +113,14 @@ def test_the_console_and_the_log_store_show_the_count():
     """The tests of the other roles' metrics list it among all their series."""
     peers = SimpleNamespace(statuses=(), has_quorum=False)
     store = SimpleNamespace(
-        records=0, logs=0, used_bytes=0, deleted_bytes=0, set_aside=0, free_bytes=0
+        records=0,
+        logs=0,
+        used_bytes=0,
+        deleted_bytes=0,
+        set_aside=0,
+        free_bytes=0,
+        service_bytes={},
     )
-    for metrics in (ConsoleMetrics(peers, lambda: 0, {}), LogStoreMetrics(store, {})):
+    requests = SimpleNamespace(refused={}, shared_token_requests=0)
+    for metrics in (ConsoleMetrics(peers, lambda: 0, {}), LogStoreMetrics(store, requests)):
         assert b"\nepochgate_port_invalid_requests_total " in metrics.render("")[0]

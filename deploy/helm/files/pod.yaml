@@ -12,6 +12,7 @@
 # the pod's native sidecars and then its main containers, without ours and without `meshProxies`.
 #
 # 1. {service} is the pod's label epochgate.io/service, else app.kubernetes.io/name, else app.
+#    {tokenKey} is "TOKEN." and this name.
 #
 # 2. {mode} is "port" if the namespace has the label pod-security.kubernetes.io/enforce with the value
 #    baseline or restricted, or the label epochgate.io/mode=port. Otherwise it is "redirect".
@@ -187,6 +188,7 @@ gate:
     - {name: EPOCHGATE_POD_EXCLUDE, value: "{exclude}"}
     - {name: EPOCHGATE_POD_ADDRESSES, valueFrom: {fieldRef: {apiVersion: v1, fieldPath: status.podIPs}}}
     # If this file exists, the gate uses the account of its service, and not the shared one in sidecar.yaml.
+    # The same holds for the file `token` beside it, and the shared token of the log store.
     - {name: EPOCHGATE_POD_PASSWORD_FILE, value: /etc/epochgate/account/password}
     - {name: EPOCHGATE_DRAIN__DELAY, value: "{drainDelay}"}
     - {name: EPOCHGATE_DRAIN__TIMEOUT, value: "{drainTimeout}"}
@@ -273,12 +275,13 @@ volumes:
   # Its files are readable for all users, because an fsGroup would also change the volumes of the service.
   - name: epochgate-credentials
     secret: {secretName: epochgate-credentials, optional: true}
-  # This Secret has a password for each service of the namespace. The pod gets only that of its own service.
+  # This Secret has a password and a token of the log store for each service of the namespace. The pod gets
+  # only those of its own service.
   - name: epochgate-accounts
     secret:
       secretName: epochgate-accounts
       optional: true
-      items: [{key: "{service}", path: password}]
+      items: [{key: "{service}", path: password}, {key: "{tokenKey}", path: token}]
   - name: epochgate-state
     emptyDir: {sizeLimit: "{diskSize}"}
   - name: epochgate-no-token

@@ -19,9 +19,19 @@ from sidecar.signer import Signer
 _POD_MAX = 320  # characters: a namespace, a slash and the name of a pod
 _REFUSALS: Mapping[int, str] = {
     HTTPStatus.UNAUTHORIZED: "does not accept the token; check tokenFile",
+    HTTPStatus.FORBIDDEN: "takes the token for that of another service; check tokenFile",
     HTTPStatus.NOT_FOUND: "answered 404; the URL of a log store ends with /v1/records",
     HTTPStatus.CONFLICT: "has other records under the name of this log; see the log of the store",
 }
+_NO_ROOM: Mapping[str, str] = {
+    "full": "has no space left; enlarge its volume, or lower its retention",
+    "share": "keeps the rest of its space for other services and pods; enlarge its volume",
+    "logs": "has too many logs of this service; raise its maxLogs, or lower its retention",
+}
+
+
+class _Refusal(msgspec.Struct):
+    reason: str
 
 
 class _Stored(msgspec.Struct):
@@ -93,7 +103,11 @@ def _check_answer(status: int, body: bytes) -> None:
     if status in _REFUSALS:
         raise RefusedError(_REFUSALS[status])
     if status == HTTPStatus.INSUFFICIENT_STORAGE:
-        raise SinkError("has no space left; enlarge its volume, or lower its retention")
+        try:
+            problem = _NO_ROOM[msgspec.json.decode(body, type=_Refusal).reason]
+        except (KeyError, ValueError, RecursionError, msgspec.MsgspecError):
+            problem = _NO_ROOM["full"]
+        raise SinkError(problem)
     has_gap = status == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE
     if status >= HTTPStatus.MULTIPLE_CHOICES and not has_gap:
         return

@@ -11,6 +11,7 @@ block, and several threads may call them at once.
 import os
 import shutil
 import threading
+from collections import Counter, defaultdict
 from collections.abc import Callable
 from itertools import count
 from pathlib import Path
@@ -20,7 +21,8 @@ from sidecar.audit.format import checkpoints
 from sidecar.audit.format.upload import Upload
 from sidecar.audit.store import retention, stored_log
 from sidecar.audit.store.retention import Deletable
-from sidecar.audit.store.stored_log import ConflictError, StoredLog
+from sidecar.audit.store.shares import HOUR_MS, ShareError, Shares
+from sidecar.audit.store.stored_log import FILE_BYTES, ConflictError, StoredLog
 from sidecar.config.roles.log_store import LogStoreConfig
 from sidecar.core.reason import ProtocolError
 
@@ -28,6 +30,11 @@ LOGS, SET_ASIDE = "logs", "_set-aside"  # the name of a service cannot begin wit
 RESERVE_BYTES = 4 * 1024 * 1024  # stays free on the volume, because pruning writes a file too
 NEW_LOG_BYTES = 32 * 1024  # for the small files of a copy
 LOCKS = 64
+# The names of files are listed in memory, so a sender must not be able to make millions of them.
+SEGMENTS_MAX = 65_536  # of one log
+PRUNE_PLACES_MAX = 65_536  # of one service in one round; the others wait for a later round
+OPEN_BYTES = 32 * 1024 * 1024  # memory for the open copies of one service
+COPY_BYTES = 4096  # memory for an open copy, without its checkpoints
 
 Report = Callable[[str, dict[str, object]], None]  # what has happened, and the details
 
@@ -44,11 +51,39 @@ class FullError(Exception):
     """The budget or the volume has no room for a request."""
 
 
+class _OpenCopies:
+    """The copies that need not be read again for their next request.
+
+    A service that has used up `OPEN_BYTES` keeps those that were opened first.
+    """
+
+    def __init__(self) -> None:
+        self._copies: dict[Path, tuple[StoredLog, int]] = {}
+        self._bytes = defaultdict[str, int](int)
+        self._lock = threading.Lock()
+
+    def get(self, folder: Path) -> StoredLog | None:
+        found = self._copies.get(folder)
+        return None if found is None else found[0]
+
+    def keep(self, copy: StoredLog) -> None:
+        service, size = copy.folder.parent.name, COPY_BYTES + copy.note_bytes
+        with self._lock:
+            self._bytes[service] -= self._copies.pop(copy.folder, (None, 0))[1]
+            if self._bytes[service] + size <= OPEN_BYTES:
+                self._copies[copy.folder] = copy, size
+                self._bytes[service] += size
+
+    def close(self, folder: Path) -> None:
+        with self._lock:
+            self._bytes[folder.parent.name] -= self._copies.pop(folder, (None, 0))[1]
+
+
 class Store:
     """The copies of all logs.
 
     Args:
-        config: Folder, retention and budget.
+        config: Folder, retention and limits.
         report: Is told about new, deleted and set-aside copies, in any thread.
 
     Attributes:
@@ -68,7 +103,8 @@ class Store:
         self._config = config
         self._report = report
         self._scratch = config.state_dir / "scratch"
-        self._open: dict[Path, StoredLog] = {}
+        self._open = _OpenCopies()
+        self._shares = Shares(config.logs_max)
         self._locks = [threading.Lock() for _ in range(LOCKS)]
         self._counting = threading.Lock()
         shutil.rmtree(self._scratch, ignore_errors=True)
@@ -84,6 +120,12 @@ class Store:
         budget = self._config.disk_budget_bytes
         return max(0, min(free, budget - self.used_bytes) if budget else free)
 
+    @property
+    def service_bytes(self) -> dict[str, int]:
+        """Return the space that the logs of each service take."""
+        with self._counting:
+            return {service: share.used_bytes for service, share in self._shares.of.items()}
+
     def add(self, sent: Upload, body: bytes) -> int:
         """Store the records of a request durably, and return how many records the log now has.
 
@@ -92,32 +134,52 @@ class Store:
             body: Its bytes, which are kept as evidence after a conflict.
 
         Raises:
-            GapError, ConflictError, FullError, ProtocolError: no record was stored.
+            GapError, ConflictError, FullError, ShareError, ProtocolError: no record was stored.
             OSError: the disk failed.
         """
         folder = self.folder / sent.header.service / sent.name
         with self._lock(folder):
-            if self.free_bytes < len(body) + NEW_LOG_BYTES:
-                raise FullError(f"{self.folder} has no space left")
+            self._check_room(sent, len(body))
             try:
-                copy = self._continuable_copy(folder, sent)
+                copy = self._continuable_copy(folder, sent, len(body))
+                if sent.header.segments[-1] - copy.first_segment >= SEGMENTS_MAX:
+                    why = f"the log would have more than {SEGMENTS_MAX} segments"
+                    raise ShareError("share", why)
+                size_bytes = copy.growth_bytes(sent)
+                self._check_room(sent, size_bytes)
                 try:
                     added = copy.append(sent)
                 except ConflictError:
-                    copy.keep_conflict(body)
+                    self._count(sent, copy.keep_conflict(body))
                     raise
             except OSError:
-                self._open.pop(folder, None)
+                self._open.close(folder)
                 raise
-            with self._counting:
-                self.records += added
-                self.used_bytes += sum(len(line) + 1 for line in sent.lines[::-1][:added])
+            self._open.keep(copy)
+            self._count(sent, size_bytes, added)
             return copy.size
+
+    def _check_room(self, sent: Upload, size_bytes: int, *, is_new: bool = False) -> None:
+        free, volume = self.free_bytes, os.statvfs(self.folder)
+        is_short = 3 * free < self.used_bytes or 4 * volume.f_favail < volume.f_files
+        if volume.f_files:  # some file systems have no limit for the number of files
+            free = min(free, volume.f_favail * FILE_BYTES)
+        if free < size_bytes + NEW_LOG_BYTES * (not is_new):
+            raise FullError(f"{self.folder} has no space left")
+        with self._counting:
+            self._shares.set_room(free, is_short=is_short)
+            self._shares.check(sent.header.service, sent.name, size_bytes, is_new=is_new)
+
+    def _count(self, sent: Upload, size_bytes: int, records: int = 0) -> None:
+        with self._counting:
+            self.records += records
+            self.used_bytes += size_bytes
+            self._shares.add(sent.header.service, sent.name, size_bytes)
 
     def _lock(self, folder: Path) -> threading.Lock:
         return self._locks[hash(folder.name) % LOCKS]
 
-    def _continuable_copy(self, folder: Path, sent: Upload) -> StoredLog:
+    def _continuable_copy(self, folder: Path, sent: Upload, size_bytes: int) -> StoredLog:
         """Return the copy that a request continues; start a new one if that is the only way."""
         copy = self._open.get(folder) or self._load(folder, sent)
         if copy is not None and copy.key != sent.key:
@@ -128,6 +190,7 @@ class Store:
         start = sent.start.boundary
         if (first.seq, first.prev) != (start.size, start.prev):
             raise GapError(size, first.seq)
+        self._check_room(sent, size_bytes + NEW_LOG_BYTES, is_new=True)
         if copy is not None:
             why = f"the sidecar has deleted records {size} to {first.seq - 1} without sending them"
             self._put_aside(folder, why)
@@ -137,10 +200,12 @@ class Store:
         if not folder.exists():
             return None
         try:
-            self._open[folder] = StoredLog(folder, checkpoints.read_vkey(folder) or sent.key)
+            copy = StoredLog(folder, checkpoints.read_vkey(folder) or sent.key)
         except ProtocolError as error:
             self._put_aside(folder, f"the copy is damaged: {error.detail}")
-        return self._open.get(folder)
+            return None
+        self._open.keep(copy)
+        return copy
 
     def _create(self, folder: Path, sent: Upload) -> StoredLog:
         draft = self._scratch / sent.name
@@ -150,16 +215,16 @@ class Store:
         _move(draft, folder)
         with self._counting:
             self.logs += 1
-            self.used_bytes += NEW_LOG_BYTES
+            self._shares.start_log(sent.header.service, sent.name)
+        self._count(sent, NEW_LOG_BYTES)
         details = {"pod": sent.header.pod, "first_record": sent.first.seq}
         self._report("new log", {"folder": str(folder), **details})
-        self._open[folder] = StoredLog(folder, sent.key)
-        return self._open[folder]
+        return StoredLog(folder, sent.key)
 
     def _put_aside(self, folder: Path, why: str) -> None:
         places = (self.folder / SET_ASIDE / f"{folder.name}.{number}" for number in count(1))
         place = next(place for place in places if not place.exists())
-        self._open.pop(folder, None)
+        self._open.close(folder)
         _move(folder, place)
         with self._counting:
             self.set_aside += 1
@@ -175,25 +240,44 @@ class Store:
             OSError: the folder of the store cannot be read.
         """
         config, found = self._config, list[Deletable]()
+        places = Counter[str]()
+
+        def find(folder: Path) -> None:
+            for old in retention.find(folder):
+                places[folder.parent.name] += old.start_file is not None
+                if old.start_file is None or places[folder.parent.name] <= PRUNE_PLACES_MAX:
+                    found.append(old)
+
         for folder in self._measure():
-            self._try(folder, lambda folder: found.extend(retention.find(folder)))
+            self._try(folder, find)
+        with self._counting:
+            self._shares.set_time(now_ms)
         for old in sorted(found, key=lambda one: one.written_ms):
             age_ms = now_ms - old.written_ms
+            if old.start_file is None and age_ms > HOUR_MS:
+                self._open.close(old.folder)
             if 0 < config.retention_ms < age_ms:
                 self._delete(old, "retention")
-            elif 0 < config.min_retention_ms < age_ms and 3 * self.free_bytes < self.used_bytes:
+            elif 0 < config.min_retention_ms < age_ms and self._must_make_room(old.folder):
                 self._delete(old, "space")
-            else:
-                break
+
+    def _must_make_room(self, folder: Path) -> bool:
+        """Return whether room is short, and the service of a copy has more than an equal part."""
+        free, services = self.free_bytes, self.service_bytes
+        if 3 * free >= self.used_bytes:
+            return False
+        own = services.get(_service_of(folder), 0)
+        return 4 * own * len(services) > 3 * (self.used_bytes + free)
 
     def _delete(self, old: Deletable, cause: str) -> None:
         def delete(folder: Path) -> None:
-            freed = retention.disk_bytes(folder)
+            freed, service = retention.disk_bytes(folder), _service_of(folder)
             if old.start_file is not None:
+                self._open.close(folder)
                 retention.prune_at(old.start_file)
                 freed -= retention.disk_bytes(folder)
             elif retention.last_written_ms(folder) == old.written_ms:
-                self._open.pop(folder, None)
+                self._open.close(folder)
                 shutil.rmtree(folder.rename(self._scratch / f"_{folder.name}"))
             else:
                 return  # records have just arrived
@@ -201,6 +285,7 @@ class Store:
                 self.logs -= old.start_file is None
                 self.used_bytes -= freed
                 self.deleted_bytes += freed
+                self._shares.release(service, freed, None if old.start_file else folder.name)
             what = "deleted" if old.start_file is None else "pruned"
             self._report(what, {"folder": str(folder), "cause": cause, "bytes": freed})
 
@@ -219,12 +304,25 @@ class Store:
 
     def _measure(self) -> list[Path]:
         """Count the space of all copies, and return their folders."""
-        folders, sizes = [path for path in self.folder.glob("*/*") if path.is_dir()], list[int]()
+        folders = [path for path in self.folder.glob("*/*") if path.is_dir()]
+        logs, sizes = Counter[str](), Counter[str]()
+
+        def measure(folder: Path) -> None:
+            service = _service_of(folder)
+            sizes[service] += retention.disk_bytes(folder)
+            logs[service] += 1
+
         for folder in folders:
-            self._try(folder, lambda folder: sizes.append(retention.disk_bytes(folder)))
+            self._try(folder, measure)
         with self._counting:
-            self.logs, self.used_bytes = len(sizes), sum(sizes)
+            self.logs, self.used_bytes = logs.total(), sizes.total()
+            self._shares.set_measured(logs, sizes)
         return folders
+
+
+def _service_of(folder: Path) -> str:
+    source = stored_log.read_source(folder) if folder.parent.name == SET_ASIDE else None
+    return folder.parent.name if source is None else source.service
 
 
 def _make_folder(folder: Path) -> None:

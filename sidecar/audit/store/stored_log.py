@@ -36,6 +36,7 @@ from sidecar.core.reason import ProtocolError, Reason
 
 SOURCE, POSITION, CONFLICT, START_PREFIX = "source", "position", "conflict", "start-"
 SEGMENT_STEP_MAX = 4  # a log can contain empty segments, but not many in a row
+FILE_BYTES = 4096  # the least space that a file takes
 
 _Signed = tuple[Checkpoint, str]  # a checkpoint and its note
 
@@ -69,6 +70,7 @@ class StoredLog:
         self.folder = folder
         self.key = key
         first = log_start.read(folder).boundary
+        self.first_segment = first.segment
         boundary = max(first, _read_position(folder) or first, key=lambda one: one.segment)
         self._chain = HashChain(boundary)
         self._segment, self._offset = boundary.segment, 0
@@ -91,6 +93,26 @@ class StoredLog:
     def size(self) -> int:
         """Return the index of the next record."""
         return self._chain.tree.size
+
+    @property
+    def note_bytes(self) -> int:
+        """Return the size of the checkpoints in memory, which the sender can choose."""
+        return len(self._cosigned or b"") + (0 if self._ahead is None else len(self._ahead[1]))
+
+    def growth_bytes(self, sent: Upload) -> int:
+        """Return at most how much space `append` takes, with its new files."""
+        lines = sent.lines[self.size - sent.first.seq :]
+        files = max(0, sent.header.segments[-1] - self._segment)
+        files = min(files, SEGMENT_STEP_MAX * len(lines))
+        size = sum(len(line) + 1 for line in lines) + files * FILE_BYTES
+        notes = len(sent.header.checkpoint) + len(sent.header.cosigned or "")
+        size += notes if notes > FILE_BYTES else 0  # they replace files that may be small
+        if sent.start.pruned and not self._start_file(sent).exists():
+            size += FILE_BYTES + len(sent.header.base or "")
+        return size
+
+    def _start_file(self, sent: Upload) -> Path:
+        return self.folder / f"{START_PREFIX}{sent.start.boundary.segment:08}"
 
     def _read_segment(self, path: Path, signed: Checkpoint | None) -> None:
         self._segment, self._offset = segments.number_of(path), 0
@@ -189,14 +211,18 @@ class StoredLog:
         if is_covered and cosigned != self._cosigned:
             _replace(self.folder / checkpoints.COSIGNED, cosigned)
             self._cosigned = cosigned
-        place = self.folder / f"{START_PREFIX}{sent.start.boundary.segment:08}"
-        if sent.start.pruned and sent.start.record < self._signed_size and not place.exists():
+        place = self._start_file(sent)
+        is_inside = self.first_segment <= sent.start.boundary.segment <= self._segment
+        is_signed = sent.start.pruned and sent.start.record < self._signed_size
+        if is_inside and is_signed and not place.exists():
             _replace(place, log_start.encode(sent.start))
 
-    def keep_conflict(self, body: bytes) -> None:
-        """Keep a request that contradicts the copy as evidence, unless there is one already."""
-        if not (self.folder / CONFLICT).exists():
-            _replace(self.folder / CONFLICT, body)
+    def keep_conflict(self, body: bytes) -> int:
+        """Keep the first request that contradicts the copy as evidence; return the space taken."""
+        if (self.folder / CONFLICT).exists():
+            return 0
+        _replace(self.folder / CONFLICT, body)
+        return len(body) + FILE_BYTES
 
 
 def create(folder: Path, sent: Upload) -> None:

@@ -13,6 +13,7 @@ from sidecar.cli.cluster import (
     service_accounts,
     services,
     shared_account,
+    store_tokens,
     trial_peers,
 )
 from sidecar.cli.cluster.peer_logins import Peers
@@ -116,6 +117,7 @@ def install(folder: Path, timeout_ms: int) -> None:
         )  # fmt: skip
         return
     pods.replace_outdated_pods()
+    store_tokens.provide(wanted, NAMESPACE)
     if peers := Peers.of(_namespace_objects(NAMESPACE)):
         ServiceAccounts(peers, pods).provide(wanted, chart.other_passwords())
     _print_next_steps(chart, had_epoch=had_epoch)
@@ -167,11 +169,11 @@ def credentials(
 ) -> None:
     """Create or renew what gated pods need in a namespace.
 
-    The command creates an account on the peers for each service, and writes its password to the
-    Secret epochgate-accounts. If the peers are your own servers, it prints the command that creates
-    the accounts there. It copies the token of the log store and the digest key into the Secret
-    epochgate-credentials, and creates the NetworkPolicies. It creates the digest key if the cluster
-    has none.
+    The command creates an account on the peers for each service, and writes its password and its
+    token for the log store to the Secret epochgate-accounts. If the peers are your own servers, it
+    prints the command that creates the accounts there. It copies the digest key, and the shared
+    token of the log store if there is one, into the Secret epochgate-credentials, and creates the
+    NetworkPolicies. It creates the digest key if the cluster has none.
 
     Use it for a new service, for a namespace that is not in the values of the chart, and after a
     password has changed.
@@ -198,6 +200,7 @@ def credentials(
         for one in map(services.read_namespace, namespaces)
     }
     _copy_objects(found, gated, release_namespace)
+    store_tokens.provide(wanted, release_namespace)
     if peers is not None:
         ServiceAccounts(peers, rollout.Rollout(release_namespace, timeout_ms / 1000)).provide(
             wanted

@@ -28,6 +28,7 @@ VALUES_FILE = "values.yaml"
 READER_SECRET, WRITER_SECRET = "epochgate-redis-reader", "epochgate-redis-writer"
 MASTER_SECRET, MASTER_KEY = "epochgate-redis-master", "master"
 LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
+LOG_STORE_MASTER_SECRET = "epochgate-log-store-master"  # noqa: S105, only its name
 DIGEST_SECRET, DIGEST_KEY = "epochgate-digest-key", "digest-key"
 _TOKEN_BYTES = 32
 
@@ -174,8 +175,9 @@ class Release:
             for name, parts in files.items()
             if f"secret/{name}" not in listed
         }
-        if f"secret/{LOG_STORE_SECRET}" not in listed:
-            contents[LOG_STORE_SECRET] = {"token": fresh_bytes(_TOKEN_BYTES).hex().encode()}
+        if f"secret/{LOG_STORE_MASTER_SECRET}" not in listed:
+            master = fresh_bytes(_TOKEN_BYTES).hex().encode()
+            contents[LOG_STORE_MASTER_SECRET] = {MASTER_KEY: master}
         if contents:
             kubectl.apply([_secret(name, content) for name, content in contents.items()])
         return list(contents)

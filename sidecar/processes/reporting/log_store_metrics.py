@@ -1,5 +1,6 @@
 """All metrics of a log store. The figures are read from the store at each scrape."""
 
+from collections import Counter as Tally
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
@@ -9,6 +10,7 @@ from sidecar.telemetry import process_metrics
 from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
 
 _PREFIX = "epochgate_log_store_"
+SERVICES_MAX = 100  # the largest ones; with the shared token, a sender can invent services
 
 
 class Figures(Protocol):
@@ -24,18 +26,32 @@ class Figures(Protocol):
     def free_bytes(self) -> int:
         """How much more the budget and the volume can take."""
 
+    @property
+    def service_bytes(self) -> Mapping[str, int]:
+        """The space that the logs of each service take."""
+
+
+class Requests(Protocol):
+    """The figures of the receiver of a log store that become metrics."""
+
+    shared_token_requests: int
+
+    @property
+    def refused(self) -> Mapping[str, int]:
+        """Number of refused requests by reason."""
+
 
 class LogStoreMetrics(process_metrics.ProcessMetrics):
     """All metrics of one log store.
 
     Args:
         figures: The figures of the store.
-        refused: Number of refused requests by reason.
+        requests: The figures of its receiver.
     """
 
-    def __init__(self, figures: Figures, refused: Mapping[str, int]) -> None:
+    def __init__(self, figures: Figures, requests: Requests) -> None:
         self._figures = figures
-        self._refused = refused
+        self._requests = requests
 
     def collect(self) -> Iterator[Metric]:
         """Yield all metrics with their present values."""
@@ -44,7 +60,11 @@ class LogStoreMetrics(process_metrics.ProcessMetrics):
 
     def series(self) -> Iterator[Counter | Gauge]:
         """Yield the series that only a log store has."""
-        now = self._figures
+        now, shared = self._figures, self._requests.shared_token_requests
+        by_service = Gauge(f"{_PREFIX}service_bytes", "Space that a service takes.", "service")
+        for service, size in Tally(now.service_bytes).most_common(SERVICES_MAX):
+            by_service.set(size, service)
+        yield by_service
         for name, about, value in (
             ("logs", "Number of logs in the store.", now.logs),
             ("used_bytes", "Space that the logs take.", now.used_bytes),
@@ -57,11 +77,12 @@ class LogStoreMetrics(process_metrics.ProcessMetrics):
             ("records_total", "Records that were stored, without duplicates.", now.records),
             ("deleted_bytes_total", "Space that deleting old records freed.", now.deleted_bytes),
             ("set_aside_logs_total", "Logs that had a gap or were damaged.", now.set_aside),
+            ("shared_token_batches_total", "Requests stored with the shared token.", shared),
         ):
             counter = Counter(_PREFIX + name, about)
             counter.add(count=value)
             yield counter
         refused = Counter(f"{_PREFIX}refused_batches_total", "Refused requests.", "reason")
-        for reason, count in self._refused.items():
+        for reason, count in self._requests.refused.items():
             refused.add(reason, count=count)
         yield refused

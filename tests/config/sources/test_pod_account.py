@@ -63,3 +63,19 @@ def test_a_pod_without_any_password_names_the_command_that_creates_it(read):
     with pytest.raises(ConfigError, match="epochgate cluster credentials models --service chat"):
         read()
     assert read(files=False).config.service == "chat"
+
+
+def test_the_token_of_the_service_replaces_only_the_shared_token_of_the_chart(read, tmp_path):
+    sinks = "".join(
+        f'      - {{name: {name}, kind: log-store, url: "http://s/", tokenFile: {name}}}\n'
+        for name in ("log-store", "other")
+    )
+    (tmp_path / "sidecar.yaml").write_text(f"{CONFIG}  audit:\n    sinks:\n{sinks}")
+
+    def token_files(*names):
+        return [sink.token_file.name for sink in read(*names).config.audit.sinks]
+
+    with pytest.raises(ConfigError, match=r"no token for the log store .* --service chat"):
+        token_files("own", "other")
+    assert token_files("log-store") == ["log-store", "other"]
+    assert token_files("token") == ["token", "other"]

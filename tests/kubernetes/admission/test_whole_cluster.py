@@ -109,10 +109,11 @@ def test_lists_what_passes_ungated_and_what_is_refused(api, cluster, release, ch
     for name in (older, sound, refused):
         api.patch("Namespace", name, {"metadata": {"labels": GATED}})
     release.install()
-    content = {"log-store": "do-not-print"}
+    content = {"digest-key": "do-not-print"}
     secret = {"kind": "Secret", "metadata": pod_cases.SECRET, "stringData": content}
     api.create(secret, sound)
-    own = {"metadata": {"name": pod_cases.ACCOUNTS}, "stringData": {"chat": "do-not-print"}}
+    keys = dict.fromkeys(("chat", names.token_key("chat")), "do-not-print")
+    own = {"metadata": {"name": pod_cases.ACCOUNTS}, "stringData": keys}
     api.create(secret | own, sound)
     until(lambda: api.refusal(pod_cases.plain_pod({"a": "b"}), refused), "the label", 20)
     api.create(pod_cases.plain_pod(), sound)
@@ -124,7 +125,7 @@ def test_lists_what_passes_ungated_and_what_is_refused(api, cluster, release, ch
     assert f"failed: Pod {older}/chat passes ungated: it is older than the label" in found
     assert f"failed: Pod {unlabelled}/chat passes ungated: its namespace lacks the label" in found
     assert f"failed: Deployment {refused}/chat would be refused: the gate needs the name" in found
-    assert f"failed: namespace {older} lacks the Secret epochgate-credentials" in found
+    assert f"failed: namespace {older} has no token for the log store for chat" in found
     assert f"failed: namespace {older} has no password for the peers for chat" in found
     problems = [line for line in found.splitlines() if not line.startswith("ok")]
     assert [line for line in problems if f"{sound}/" in line or f"{sound} " in line] == []

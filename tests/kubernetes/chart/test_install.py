@@ -80,18 +80,21 @@ def test_the_notes_lead_from_an_empty_cluster_to_a_signed_epoch(
         cluster.run("sh", "-ec", "\n".join(steps(notes).values()), cwd=folder)
         key = content(api.get("Secret", DIGEST_KEY, NAMESPACE))
         assert re.fullmatch("[0-9a-f]{64}", key["digest-key"])
-        assert content(api.get("Secret", CREDENTIALS, "not-yet")).keys() == {"log-store", *key}
+        assert content(api.get("Secret", CREDENTIALS, "not-yet")) == key
         shown = cluster.run(
             "epochgate", "epoch", "show", "--config=authority.yaml", cwd=folder / "trust"
         )
         assert re.findall(r"^(chat|other) ", shown.stdout, re.MULTILINE) == ["chat", "other"]
         assert "127.0.0.1:8080" in (folder / "chat.routes.yaml").read_text()
         # Helm takes over what `epochgate cluster credentials` has created, and can change it.
-        api.patch("Secret", "epochgate-log-store", {"stringData": {"token": "new"}}, NAMESPACE)
+        # Gates get a shared token of the log store only if the installation has one.
+        shared = {"metadata": {"name": "epochgate-log-store"}, "stringData": {"token": "new"}}
+        api.create({"kind": "Secret", **shared}, NAMESPACE)
         values["services"]["chat"]["port"] = 8081
         assert "cluster credentials" not in upgrade(cluster, values).stdout
         assert content(api.get("Secret", CREDENTIALS, "not-yet")) == {"log-store": "new", **key}
     finally:
+        api.delete("Secret", "epochgate-log-store", NAMESPACE)
         api.delete("Namespace", "not-yet")
 
 
@@ -130,7 +133,6 @@ def test_a_trial_is_installed_and_upgraded(cluster, api, release, folder, make_t
     notes = upgrade(cluster, values | {"image": {"tag": "next"}}).stdout
     assert content(api.get("Secret", CREDENTIALS, models)) == {
         "reader": "shared",
-        "log-store": (folder / "trust/token").read_text(),
         **content(api.get("Secret", DIGEST_KEY, NAMESPACE)),
     }
     assert content(api.get("Secret", CREDENTIALS, managed)) == {"reader": "own"}

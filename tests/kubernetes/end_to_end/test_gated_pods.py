@@ -97,7 +97,8 @@ def test_a_gate_has_only_the_password_of_its_own_service(fleet):
         file for path, read_only in pod.volumes.values() if read_only for file in path.glob("[!.]*")
     ]
     master = accounts.read_password(fleet.deployment / accounts.MASTER_FILE)
-    assert {file.name for file in files} - PUBLIC_FILES == {"password", "log-store", "digest-key"}
+    assert {file.name for file in files} - PUBLIC_FILES == {"password", "digest-key"}
+    assert (pod.volumes["epochgate-accounts"][0] / "token").read_text().startswith("chat:")
     (password,) = (file.read_text() for file in files if file.name == "password")
     assert password == accounts.service_password(master, "prod", "chat")
     assert fleet.ask_peers("prod/chat", password) == [True] * 3

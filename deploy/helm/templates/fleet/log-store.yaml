@@ -4,6 +4,7 @@
 {{- $spec := dict
   "state" (dict "dir" "/var/lib/epochgate/store")
   "listen" (dict "public" "0.0.0.0:17015")
+  "masterFile" "/etc/epochgate/log-store-master/master"
   "tokenFile" "/etc/epochgate/log-store/token"
   "retention" $values.retention
   "minRetention" $values.minRetention
@@ -74,12 +75,16 @@ spec:
           resources: {{ toJson $values.resources }}
           volumeMounts:
             - {name: config, mountPath: /etc/epochgate/config, readOnly: true}
+            - {name: master, mountPath: /etc/epochgate/log-store-master, readOnly: true}
             - {name: token, mountPath: /etc/epochgate/log-store, readOnly: true}
             - {name: data, mountPath: /var/lib/epochgate}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
+        # The store needs one of these. It accepts the shared token only while its Secret exists.
+        - name: master
+          secret: {secretName: {{ $name }}-master, defaultMode: 0440, optional: true}
         - name: token
-          secret: {secretName: {{ $name }}, defaultMode: 0440}
+          secret: {secretName: {{ $name }}, defaultMode: 0440, optional: true}
   {{- include "epochgate.dataVolume" $values.storage | nindent 2 }}
 {{- end }}

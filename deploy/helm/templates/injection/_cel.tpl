@@ -94,6 +94,9 @@ These expressions use only functions that Kubernetes 1.30 has.
     object.metadata.?labels[?'epochgate.io/service']
     .or(object.metadata.?labels[?'app.kubernetes.io/name'])
     .or(object.metadata.?labels[?'app']).orValue('')
+- name: tokenKey
+  expression: >-
+    'TOKEN.' + variables.service
 - name: mode
   expression: >-
     namespaceObject.metadata.?labels[?'pod-security.kubernetes.io/enforce'].orValue('') in ['baseline', 'restricted']

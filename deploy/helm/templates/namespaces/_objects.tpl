@@ -81,7 +81,9 @@ What exists in the cluster, as JSON. `helm template` and Argo CD cannot look, an
   {{- end }}
 {{- end }}
 {{- if .Values.logStore.enabled }}
-  {{- $forGates = append $forGates "epochgate-log-store" }}
+  {{- /* Only an installation that has a shared token keeps one. Gates never get the master secret. */}}
+  {{- $hasShared := (lookup "v1" "Secret" .Release.Namespace "epochgate-log-store").data }}
+  {{- $forGates = append $forGates (empty $hasShared | ternary "epochgate-log-store-master" "epochgate-log-store") }}
 {{- end }}
 {{- $missing := list }}
 {{- $credentials := dict }}
@@ -98,6 +100,8 @@ What exists in the cluster, as JSON. `helm template` and Argo CD cannot look, an
       {{- end }}
     {{- end }}
     {{- $credentials = merge $credentials $data }}
+  {{- else if eq $name "epochgate-log-store-master" }}
+    {{- $_ := required (printf "the Secret %s in the namespace %s has no key master. Store the secret under this key" $name $.Release.Namespace) $data.master }}
   {{- else if eq $name "epochgate-log-store" }}
     {{- $_ := set $credentials "log-store" (required (printf "the Secret %s in the namespace %s has no key token. Store the token under this key" $name $.Release.Namespace) $data.token) }}
   {{- end }}
