@@ -161,7 +161,7 @@ def audit_report(count: int, records: int, out: Path, form: str) -> None:
 
 
 @main.command(epilog="\b\nExample:\n  python -m benchmarks limits --rounds 1 --records 1000")
-@click.option("--rounds", "count", type=click.IntRange(1), default=ROUNDS, show_default=True)
+@click.option("--rounds", "count", type=click.IntRange(1), default=2, show_default=True)
 @click.option("--rules", type=click.IntRange(2, 390), default=390, show_default=True,
               help="Rules of the usual policy; the large one has ten times as many.")  # fmt: skip
 @click.option("--records", type=click.IntRange(100), default=5000, show_default=True,
