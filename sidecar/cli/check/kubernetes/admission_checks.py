@@ -4,7 +4,7 @@ import hashlib
 import json
 import re
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cached_property
 
 from sidecar.cli.check.finding import Finding, list_names
@@ -155,7 +155,7 @@ def _missing_credentials(
 ) -> Iterator[Finding]:
     name, secret = namespace.name, names.CREDENTIALS_SECRET
     keys = contents.secret_keys[name, secret]
-    if missing := list_names(needed - keys - {names.SHARED_PASSWORD_KEY}):
+    if missing := list_names(needed - keys - {names.SHARED_PASSWORD_KEY, names.SHARED_TOKEN_KEY}):
         lack = f"{missing} in the Secret {secret}" if keys else f"the Secret {secret}"
         yield Finding(
             "failed",
@@ -166,21 +166,51 @@ def _missing_credentials(
         yield from _missing_accounts(
             contents, namespace, has_shared=names.SHARED_PASSWORD_KEY in keys
         )
+    if names.SHARED_TOKEN_KEY in needed:  # otherwise there is no log store
+        yield from _missing_tokens(contents, namespace, has_shared=names.SHARED_TOKEN_KEY in keys)
+
+
+def _services_without(
+    contents: _Contents, namespace: Namespace, key_of: Callable[[str], str]
+) -> tuple[list[str], str]:
+    """Return the services that lack a key in the Secret of accounts, and the command for it."""
+    name = namespace.name
+    # The check `workloads` reports names that are not permitted.
+    services = sorted(
+        one
+        for one in contents.services[name]
+        if key_of(one) not in contents.secret_keys[name, names.ACCOUNTS_SECRET]
+        and re.fullmatch(injection.SERVICE_PATTERN, one)
+        and namespace.permits_service(one)
+    )
+    options = "".join(f" --service {one}" for one in services)
+    return services, f"epochgate cluster credentials {name}{options}"
+
+
+def _missing_tokens(
+    contents: _Contents, namespace: Namespace, *, has_shared: bool
+) -> Iterator[Finding]:
+    services, command = _services_without(contents, namespace, names.token_key)
+    if has_shared:
+        yield Finding(
+            "warning",
+            f"the pods in namespace {namespace.name} get the shared token of the log store",
+            "Give each service its own, and turn this one off, as docs/log-store.md says.",
+        )
+    elif services:
+        yield Finding(
+            "failed",
+            f"namespace {namespace.name} has no token for the log store for "
+            f"{list_names(services)}, so these gates cannot start",
+            f"Run `{command}`.",
+        )
 
 
 def _missing_accounts(
     contents: _Contents, namespace: Namespace, *, has_shared: bool
 ) -> Iterator[Finding]:
     name = namespace.name
-    # The check `workloads` reports names that are not permitted.
-    services = sorted(
-        one
-        for one in contents.services[name] - contents.secret_keys[name, names.ACCOUNTS_SECRET]
-        if re.fullmatch(injection.SERVICE_PATTERN, one) and namespace.permits_service(one)
-    )
-    command = (
-        f"epochgate cluster credentials {name}{''.join(f' --service {one}' for one in services)}"
-    )
+    services, command = _services_without(contents, namespace, str)
     if services and has_shared:
         yield Finding(
             "warning",
