@@ -14,6 +14,10 @@ _NEXT_STEPS = {
 }
 
 
+class TooFewPeersError(Exception):
+    """Not enough peers answered. The message names them, the reasons and what to do."""
+
+
 def explain_failures(results: Mapping[str, str]) -> str:
     """Return `(PEERS: CAUSE); WHAT TO DO` for peer -> `ok` or its error."""
     by_cause: dict[str, list[str]] = {}

@@ -20,6 +20,7 @@ from typing import TypeVar
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_failures
 from sidecar.authority.signing.object_signer import CeremonyError, open_epoch
+from sidecar.authority.signing.peer_failures import TooFewPeersError as TooFewPeersError  # noqa: PLC0414
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import WallMs
@@ -41,10 +42,6 @@ READ_MAX_BYTES = 4 * 1024 * 1024
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
 
 OK = peer_failures.OK
-
-
-class TooFewPeersError(Exception):
-    """Not enough peers answered. The message names them, the reasons and what to do."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -35,6 +35,7 @@ from sidecar.cli.options.file_or_digest import (
     build_file,
     fetch_artefact,
 )
+from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, lists_any_entry
 from sidecar.core.rules.profile import BASELINE
@@ -75,7 +76,7 @@ def epoch() -> None:
 
 @epoch.command(epilog=ISSUE_EXAMPLE)
 @issue_options
-@entries.for_option(
+@for_option(
     "Change only this service: --policy, --routes, --profile and the required digests become its "
     "entry, which replaces the default. Everything else stays as it is. Can be repeated.",
     multiple=True,

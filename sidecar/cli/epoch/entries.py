@@ -1,47 +1,22 @@
 """The option `--for`, and the next epoch if it changes or removes the entries of services."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 import click
 from msgspec import UNSET
 
 from sidecar.authority.signing import epoch_plan
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, CeremonyError, EpochPlan
-from sidecar.cli.options.digest_options import NAME, RUNTIME_OPTIONS, merge_runtime
+from sidecar.cli.options.digest_options import RUNTIME_OPTIONS, merge_runtime
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.objects.services import NO_ENTRY
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY, service_route
-
-F = TypeVar("F", bound=Callable[..., object])
 
 _NOT_FOR_ONE_SERVICE = (
     "life_ms", "activation", "services", "regions", "instances", "tenants", "enforcement",
     "max_unacked_ms", "max_diverged", "max_checkpoint_age_ms", "max_audit_unacked_ms",
 )  # fmt: skip
-
-
-class _ServiceName(click.ParamType[str]):
-    name = "service"
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> str:
-        name = str(value).strip().lower()  # names of services have no capital letters
-        if not NAME.fullmatch(name):
-            self.fail(
-                f"{str(value)[:80]!r} is not the name of a service, which has up to 63 letters, "
-                "digits, dots, hyphens and underscores. Repeat --for to name several services",
-                param, ctx,
-            )  # fmt: skip
-        return name
-
-
-def for_option(text: str, *, multiple: bool = False) -> Callable[[F], F]:
-    """Add --for, passed as `for_service`, or as `for_services` if it can be repeated."""
-    name = "for_services" if multiple else "for_service"
-    return click.option("--for", name, type=_ServiceName(), multiple=multiple, help=text)
 
 
 def check_options(given: Collection[str]) -> None:

@@ -17,6 +17,7 @@ from sidecar.cli.epoch import entries
 from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
 from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.options.common_options import DURATION
+from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Epoch, Predicate
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES
 
@@ -30,7 +31,7 @@ Example:
 
 @click.command(epilog=EXAMPLE)
 @issue_options
-@entries.for_option(
+@for_option(
     "Restore only the entry of this service. Everything else stays as it is. Can be repeated.",
     multiple=True,
 )

@@ -13,13 +13,13 @@ from msgspec import UNSET
 
 from sidecar import clock, saved_text
 from sidecar.authority.signing import object_signer, service_entries
-from sidecar.cli.epoch.entries import for_option
 from sidecar.cli.epoch.past import GOVERNANCE, Past, count_signers, read_past
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.digest_options import (
     runtime_rows,
 )
 from sidecar.cli.options.peer_options import PeerOptions, load_trust, peer_options
+from sidecar.cli.options.service_option import for_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time

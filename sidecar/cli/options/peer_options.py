@@ -4,18 +4,17 @@ The peers come from `--config authority.yaml` or from `--peer` URLs, the trust d
 `--trust` or from the same configuration.
 """
 
-import asyncio
 import functools
 import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import click
 
 from sidecar import clock, saved_text, signer
-from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
+from sidecar.authority.signing.peer_failures import OK, TooFewPeersError
 from sidecar.cli.options import port_forward
 from sidecar.cli.options.common_options import FILE
 from sidecar.cli.output import console
@@ -27,7 +26,9 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.file_kind import FileKind, mismatch
 from sidecar.signer import Signer
-from sidecar.sync.redis_client import Peer
+
+if TYPE_CHECKING:
+    from sidecar.sync.redis_client import Peer
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., object])
@@ -42,12 +43,17 @@ class PeerTarget:
     trust: Trust
     addresses: tuple[PeerAddress, ...]
 
-    def run(self, job: Callable[[Sequence[Peer]], Awaitable[T]]) -> T:
+    def run(self, job: Callable[[Sequence["Peer"]], Awaitable[T]]) -> T:
         """Connect to the peers, return the result of the job, and close the connections.
 
         Raises:
             CliError: too few peers answer.
         """
+        # These are slow to import, and some commands with these options use no peer.
+        import asyncio  # noqa: PLC0415
+
+        from sidecar.sync.redis_client import Peer  # noqa: PLC0415
+
         addresses = port_forward.reach(self.addresses)
 
         async def run_job() -> T:

@@ -24,6 +24,7 @@ from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.file_or_digest import PREFIX
 from sidecar.cli.options.peer_options import PeerOptions, peer_options, show_acks
+from sidecar.cli.options.service_option import for_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
@@ -44,9 +45,7 @@ OPTIONS = {loader.POLICY: "--policy", loader.ROUTES: "--routes", loader.PROFILE:
 @click.argument("files", metavar="FILE...", nargs=-1, required=True,
                 type=EXISTING_FILE)  # fmt: skip
 @peer_options
-@entries.for_option(
-    "Service that is to use the files. The command then shows the effect on this service."
-)
+@for_option("Service that is to use the files. The command then shows the effect on this service.")
 @output_option
 def publish(
     *, options: PeerOptions, files: tuple[Path, ...], for_service: str | None, output: str

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import click
 
-from sidecar.cli.epoch.entries import for_option
 from sidecar.cli.manifests.loader import load_policy
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
+from sidecar.cli.options.service_option import for_option
 from sidecar.cli.output import console
 from sidecar.core import canonical
 from sidecar.explain.policy import effect

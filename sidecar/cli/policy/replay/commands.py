@@ -7,7 +7,6 @@ from typing import Any
 
 import click
 
-from sidecar.cli.epoch.entries import for_option
 from sidecar.cli.epoch.in_force import read_in_force
 from sidecar.cli.epoch.past import GOVERNANCE, read_past
 from sidecar.cli.manifests.loader import load_policy, load_routes
@@ -15,6 +14,7 @@ from sidecar.cli.options import journal_options
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.options.period_options import TIME
+from sidecar.cli.options.service_option import for_option
 from sidecar.cli.output import console
 from sidecar.cli.policy.replay import denial_report, flip_report, record_source, signed_report
 from sidecar.cli.policy.replay.access_log import source as access_log
