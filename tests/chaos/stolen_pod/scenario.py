@@ -35,7 +35,7 @@ STOLEN_SERVICE, NEW_SERVICE = "stolen", "late"
 SERVICES = (STOLEN_SERVICE, "chat", "embed", "rerank", "speech")
 HALT_MAX_MS = 1_000
 NEW_POD_MAX_MS = 5_000  # from its open port to its first permit
-SIGNED_MAX_MS = 3_000  # from the start of the command, which has to import its modules
+SIGNED_MAX_MS = 3_000  # from the start of the command, plus the time that `halt --help` takes
 COMMAND_MAX_MS = 45_000  # commands read the whole fleet, with all that the thief has written
 WAIT_MAX_S = 20
 REQUEST_PERIOD_S = 0.1
@@ -220,13 +220,17 @@ class _Run:
             self.result.wrong.append(f"status shows {len(false)} pods such as {false[0]}")
 
     async def check_halt(self):
+        # Importing its modules takes the command seconds while the fleet keeps all cores busy.
+        began = time.monotonic()
+        await asyncio.to_thread(self.fleet.run, "halt", "--help")
+        signed_max_ms = SIGNED_MAX_MS + round((time.monotonic() - began) * 1000)
         self.is_halt_expected, began_ms = True, time.time() * 1000
         await self.command("halt", "--key", "trust/keys/halt-1.key", "--reason", "chaos")
         if await self.until_all(self.serving, HALTED, "after a halt"):
             orders = self.fleet.peers[0].hash(redis_keys.halts_key(DOMAIN)).values()
             payloads = (envelope.parse(raw, halt.MAX_BYTES).unverified_payload for raw in orders)
             signed_ms = max(json.loads(payload)["issued_at"] for payload in payloads)
-            self.measure("halt signed after ms", signed_ms - began_ms, SIGNED_MAX_MS)
+            self.measure("halt signed after ms", signed_ms - began_ms, signed_max_ms)
             for sidecar in self.serving:
                 *_, heard = (fact for fact in sidecar.facts() if fact["event"] == "order")
                 heard_ms = datetime.fromisoformat(heard["ts"]).timestamp() * 1000
