@@ -45,7 +45,7 @@ COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
-  first-minute kubernetes plain image breakages latency lock programs venv clean
+  clients first-minute kubernetes plain image breakages latency lock programs venv clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -71,6 +71,9 @@ image: $(READY) ## build the container image with buildah, and run each role in 
 
 first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
 	@$(PY) -m tests.walkthroughs.first_minute $(ARGS)
+
+clients: $(READY) ## run real SDKs, servers and proxies with a real gate (needs go, java, node, chromium; ARGS=NAME)
+	@$(PY) -m tests.clients $(ARGS)
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))

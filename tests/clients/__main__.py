@@ -1,0 +1,105 @@
+"""Run real clients, servers and proxies with a real gate, one after the other.
+
+Each gets an environment of its own, which is installed once below ~/.cache/epochgate-tests.
+"""
+
+import argparse
+import shutil
+import signal
+import sys
+import tempfile
+import time
+import traceback
+from pathlib import Path
+
+from sidecar.cli.output import console
+from tests.clients import page
+from tests.clients.callers import ENTRIES as CLIENTS
+from tests.clients.environments import MissingProgramError
+from tests.clients.fleet import gate_fleet
+from tests.clients.servers.entries import ENTRIES as SERVERS
+
+ENTRIES = {entry.name: entry for entry in (*CLIENTS, *SERVERS)}
+EXAMPLES = """examples:
+  make clients
+  make clients ARGS="ollama go"
+  make clients ARGS=--page
+"""
+
+
+def parse_options():
+    parser = argparse.ArgumentParser(
+        prog="make clients", description=__doc__, epilog=EXAMPLES,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )  # fmt: skip
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"one of: {', '.join(ENTRIES)}")
+    parser.add_argument("--small", action="store_true", help="leave out large installations")
+    parser.add_argument("--install", action="store_true", help="only install the environments")
+    parser.add_argument("--page", action="store_true", help="run all, and write docs/clients.md")
+    options = parser.parse_args()
+    if unknown := [name for name in options.names if name not in ENTRIES]:
+        parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(ENTRIES)}")
+    if options.page and (options.names or options.small or options.install):
+        parser.error("--page needs a run of all entries; give no other argument")
+    return options
+
+
+def attempt(entry, action):
+    """Return the result of an action. If it fails, print why and return None."""
+    try:
+        return action()
+    except MissingProgramError as error:
+        console.print_result("not run", f"{entry.name}: {error}")
+    except Exception:  # noqa: BLE001 - the other entries still run
+        console.print_document(traceback.format_exc(), err=True)
+        console.print_result("failed", entry.name)
+    return None
+
+
+def install(entry):
+    return attempt(entry, lambda: [environment.install() for environment in entry.environments])
+
+
+def run(entry, fleet, work, environments):
+    """Return the row of an entry, or None if it has not passed."""
+    started, folder = time.monotonic(), Path(tempfile.mkdtemp(prefix=f"{entry.name}-", dir=work))
+    row = attempt(entry, lambda: entry.run(fleet, folder, *environments))
+    fleet.clear()
+    if row is not None:
+        console.print_result(
+            "ok", f"{entry.name} {row.version}, {time.monotonic() - started:.0f} s"
+        )
+    return row
+
+
+def run_all(installed):
+    """Return the rows of the entries that passed. After a failure, the logs are kept."""
+    work = Path(tempfile.mkdtemp(prefix="epochgate-clients-"))
+    with gate_fleet(work) as fleet:
+        rows = {entry: run(entry, fleet, work, folders) for entry, folders in installed.items()}
+    if all(rows.values()):
+        shutil.rmtree(work)
+    else:
+        console.print_text(f"The logs are in {work}.")
+    return {entry: row for entry, row in rows.items() if row}
+
+
+def main():
+    options = parse_options()
+    for number in (signal.SIGINT, signal.SIGTERM):  # children would inherit an ignored SIGINT
+        signal.signal(number, signal.default_int_handler)
+    named = [ENTRIES[name] for name in dict.fromkeys(options.names or ENTRIES)]
+    chosen = [entry for entry in named if not (options.small and entry.is_large)]
+    if left_out := [entry.name for entry in named if entry not in chosen]:
+        console.print_text(f"Left out because of --small: {', '.join(left_out)}")
+    installed = {entry: folders for entry in chosen if (folders := install(entry)) is not None}
+    passed = installed if options.install else run_all(installed)
+    if others := [entry.name for entry in chosen if entry not in passed]:
+        sys.exit(f"Not passed: {', '.join(others)}. To run one again: make clients ARGS=NAME")
+    if options.page:
+        page.FILE.write_text(page.render(passed), "utf-8")
+        console.print_text(f"Wrote {page.FILE}.")
+
+
+if __name__ == "__main__":
+    main()

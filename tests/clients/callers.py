@@ -1,0 +1,3 @@
+"""The clients that `make clients` runs."""
+
+ENTRIES = ()

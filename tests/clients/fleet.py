@@ -1,0 +1,114 @@
+"""A real fleet with one gate, whose shipped policy and upstream a test chooses."""
+
+import http.client
+import json
+from contextlib import closing, contextmanager
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import yaml
+
+from sidecar.cli.local_fleet.configuration import Timing
+from sidecar.cli.local_fleet.fleet import Fleet, running
+from sidecar.cli.local_fleet.processes import HOST
+from tests.integration.forks import forked_fleets
+from tests.paths import ROOT
+
+# The lease survives a busy machine, and the sidecar reads a halt soon.
+TIMING = Timing(ttl=30_000, skew=1000, interval=200, publish=100, poll=50, timeout=3000)
+REQUEST_S = 30
+
+
+class GateFleet(Fleet):
+    """Three peers, an authority and one sidecar. Each method returns when the sidecar obeys.
+
+    Args:
+        folder: An existing folder.
+        changes: Values to add to the `spec` of the sidecar.
+
+    Attributes:
+        gate: The sidecar.
+    """
+
+    def __init__(self, folder, changes=None):
+        super().__init__(folder, "clients", TIMING)
+        self.gate = self.add_sidecar("gate", changes)
+        self._halt_id = None
+        self._served = None
+
+    def serve(self, policy, port):
+        """Put the gate in front of a port of the loopback, and return the URL of the gate.
+
+        Args:
+            policy: Name of a shipped policy, or the `Path` of NAME.yaml beside NAME.routes.yaml.
+            port: Replaces the port of each upstream in the route table.
+        """
+        if self._served == (policy, port):
+            return self.gate.url
+        file = policy if isinstance(policy, Path) else ROOT / f"policies/{policy}.yaml"
+        spec = yaml.safe_load(file.with_suffix(".routes.yaml").read_text("utf-8"))["spec"]
+        spec["upstreams"] = dict.fromkeys(spec["upstreams"], f"{HOST}:{port}")
+        self.write("routes", "RouteTable", spec)
+        before = 0 if self.gate.has_ended else self.state()["epoch"]["seq"]
+        self.command(*self.issue_command(str(file), "--reason", file.stem))
+        if self.gate.has_ended:
+            self.authority.start()
+            self.gate.start()
+            self.gate.wait_until_listening()
+        self._wait("the epoch", lambda now: now["state"] == "running" and _seq(now) > before)
+        self._served = (policy, port)
+        return self.gate.url
+
+    def halt(self):
+        """Close the gate (EG901), which cuts running responses."""
+        output = self.command(
+            "halt", "--config", "authority.yaml", "--reason", "a test",
+            "--key", "trust/keys/halt-1.key", "-o", "json",
+        )  # fmt: skip
+        self._halt_id = json.loads(output)["halt_id"]
+        self._wait("the halt", lambda now: now["halts"])
+
+    def clear(self):
+        """Open the gate again, if it is halted."""
+        if self._halt_id is None:
+            return
+        halt_id, self._halt_id = self._halt_id, None
+        self.command(
+            "clear", halt_id, "--config", "authority.yaml", "--reason", "looked into",
+            "--key", "trust/keys/resume-1.key", "--key", "trust/keys/resume-2.key",
+        )  # fmt: skip
+        self._wait("the clear", lambda now: now["state"] == "running" and not now["halts"])
+
+    @contextmanager
+    def halted(self):
+        """Keep the gate closed during the block."""
+        self.halt()
+        try:
+            yield
+        finally:
+            self.clear()
+
+    def state(self):
+        """Return the sidecar's /v1/state."""
+        address = urlsplit(self.gate.status_url).netloc
+        with closing(http.client.HTTPConnection(address, timeout=REQUEST_S)) as connection:
+            connection.request("GET", "/v1/state")
+            return json.loads(connection.getresponse().read())
+
+    def _wait(self, what, is_true):
+        self.gate.wait_for(what, lambda: is_true(self.state()))
+
+
+def _seq(state):
+    return state["epoch"]["seq"] if state["epoch"] else 0
+
+
+@contextmanager
+def gate_fleet(folder, changes=None):
+    """Run a `GateFleet` during the block. Its authority and its gate start at the first `serve`."""
+    fleet = GateFleet(folder, changes)
+    with forked_fleets(), running(fleet):
+        fleet.prepare()
+        for peer in fleet.peers:
+            peer.start()
+        yield fleet
