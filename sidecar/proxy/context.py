@@ -7,7 +7,16 @@ from typing import Literal, Protocol
 from sidecar.clock import Clock
 from sidecar.config.sections import Address as Destination
 from sidecar.config.sections import Limits, Timeouts
-from sidecar.core.decision.gate import Decision, Denial, Exempt, Gate, Permit, closed_reason, decide
+from sidecar.core.decision.gate import (
+    Decision,
+    Denial,
+    Exempt,
+    Gate,
+    Permit,
+    closed_reason,
+    decide,
+    deny_unrouted,
+)
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.instant import Now
 from sidecar.core.log.record import OutcomeKind
@@ -247,7 +256,7 @@ class ProxyContext:
         snapshot = self.gate.snapshot
         reason = closed_reason(snapshot, now)
         if reason is None and snapshot.routes.match(head.path) is None:
-            reason = Reason.ROUTE_UNKNOWN
+            return deny_unrouted(snapshot, head)
         return None if reason is None else Denial(reason, snapshot)
 
     def request_headers(

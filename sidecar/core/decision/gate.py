@@ -23,6 +23,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 
 from sidecar.core.decision.partial_halts import PartialHalts
+from sidecar.core.decision.problem import Problem, of_special_path, of_unrouted_path
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.reason import Reason
@@ -74,12 +75,14 @@ class Denial:
         snapshot: The snapshot of the decision.
         rule: The rule that denies the request, or whose conditions it does not meet, if any.
         verdict: Result of a policy with expressions; None if no such policy was evaluated.
+        problem: What exactly went wrong, if the reason does not say it all.
     """
 
     reason: Reason
     snapshot: Snapshot
     rule: Rule | None = None
     verdict: PolicyVerdict | None = None
+    problem: Problem | None = None
 
     @property
     def message(self) -> str:
@@ -112,7 +115,7 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
         return Denial(reason, snapshot)
     route = snapshot.routes.match(head.path)
     if route is None:
-        return Denial(Reason.ROUTE_UNKNOWN, snapshot)
+        return deny_unrouted(snapshot, head)
     partial_halts = snapshot.partial_halts
     if (
         partial_halts is not None
@@ -127,7 +130,13 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
     rule = policy.match(head)
     if rule is not None and rule.permits:
         return Permit(snapshot, route, rule)
-    return _deny_or_observe(snapshot, route, rule)
+    return _deny_or_observe(snapshot, route, rule, head)
+
+
+def deny_unrouted(snapshot: Snapshot, head: RequestHead) -> Denial:
+    """Return the denial of a request whose path no route takes."""
+    problem = of_unrouted_path(snapshot.routes, head.path)
+    return Denial(Reason.ROUTE_UNKNOWN, snapshot, None, None, problem)
 
 
 def _check_partial_halts(
@@ -175,13 +184,13 @@ def _decide_in_full(
     if parent_decision is not None:
         return parent_decision
     if head.model and has_model_conflict(head, snapshot.routes.model_header):
-        return _deny_or_observe(snapshot, route, None, TWO_MODELS)
+        return _deny_or_observe(snapshot, route, None, head, TWO_MODELS)
     if snapshot.policy.has_expressions:
         return _evaluate_policy(snapshot, route, head, now)
     rule = snapshot.policy.match(head)
     if rule is not None and rule.permits:
         return Permit(snapshot, route, rule)
-    return _deny_or_observe(snapshot, route, rule)
+    return _deny_or_observe(snapshot, route, rule, head)
 
 
 def _check_parent(snapshot: Snapshot, route: Route, head: RequestHead) -> Permit | Denial | None:
@@ -201,12 +210,14 @@ def _check_parent(snapshot: Snapshot, route: Route, head: RequestHead) -> Permit
 
 
 def _deny_or_observe(
-    snapshot: Snapshot, route: Route, rule: Rule | None, verdict: PolicyVerdict | None = None
-) -> Permit | Denial:
+    snapshot: Snapshot, route: Route, rule: Rule | None, head: RequestHead,
+    verdict: PolicyVerdict | None = None,
+) -> Permit | Denial:  # fmt: skip
     """Deny a request that the policy does not permit, or permit it in the mode `observe`."""
     if is_observe_mode(snapshot):
         return Permit(snapshot, route, rule, Reason.POLICY_DENY)
-    return Denial(Reason.POLICY_DENY, snapshot, rule, verdict)
+    problem = None if rule or verdict else of_special_path(head.path, "rule")
+    return Denial(Reason.POLICY_DENY, snapshot, rule, verdict, problem)
 
 
 def _evaluate_policy(
@@ -224,7 +235,9 @@ def _evaluate_policy(
         return Permit(snapshot, route, verdict.rule, None, verdict)
     if reason is not Reason.INTERNAL_ERROR and is_observe_mode(snapshot):
         return Permit(snapshot, route, verdict.rule, reason, verdict)
-    return Denial(reason, snapshot, verdict.rule, verdict)
+    is_unmatched = reason is Reason.POLICY_DENY and not (verdict.rule or verdict.clause)
+    problem = of_special_path(head.path, "rule") if is_unmatched else None
+    return Denial(reason, snapshot, verdict.rule, verdict, problem)
 
 
 def is_observe_mode(snapshot: Snapshot) -> bool:

@@ -89,6 +89,8 @@ class Snapshot:
         holds: The holds in force, the hardest first.
         faults: What was wrong in the latest round, sorted by code.
         unmet: Why the latest round renewed no lease, sorted by code; empty if it did.
+        cause: The one of these reasons that is to blame, or None.
+        trust_expires: Wall time at which the trust document in force expires, or 0.
     """
 
     lease: Lease | None = None
@@ -104,6 +106,8 @@ class Snapshot:
     holds: tuple[Hold, ...] = ()
     faults: tuple[Reason, ...] = ()
     unmet: tuple[Reason, ...] = ()
+    cause: Reason | None = None
+    trust_expires: int = 0
 
     @property
     def closed_reason(self) -> Reason | None:
@@ -138,7 +142,10 @@ class Snapshot:
 
     def with_trust(self, trust: Trust) -> "Snapshot":
         """Return a copy of this snapshot under another trust document."""
-        return replace(self, trust_version=trust.version, witnesses=trust.witnesses)
+        return replace(
+            self, trust_version=trust.version, witnesses=trust.witnesses,
+            trust_expires=trust.body.expires,
+        )  # fmt: skip
 
     def with_holds(self, *holds: Hold) -> "Snapshot":
         """Return a copy of this snapshot with more holds."""

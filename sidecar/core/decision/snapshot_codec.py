@@ -86,6 +86,8 @@ class _SharedSnapshot(Strict, frozen=True):
     partial_halts: PartialHalts | None
     holds: tuple[_Hold, ...]
     faults: tuple[str, ...]
+    cause: str | None
+    trust_expires: int
 
 
 def encode(snapshot: Snapshot) -> bytes:
@@ -108,6 +110,8 @@ def encode(snapshot: Snapshot) -> bytes:
             for hold in snapshot.holds[:HOLDS_MAX]
         ),
         faults=tuple(fault.code for fault in snapshot.faults),
+        cause=None if snapshot.cause is None else snapshot.cause.code,
+        trust_expires=snapshot.trust_expires,
     )
     blobs = (snapshot.policy.raw, snapshot.routes.raw, snapshot.profile.raw)
     return b"%b\n%b%b%b" % (msgspec.json.encode(shared), *blobs)
@@ -146,6 +150,8 @@ def decode(raw: bytes, before: Snapshot) -> Snapshot:
                 Hold(BY_CODE[hold.reason], hold.kind, hold.evidence) for hold in shared.holds
             ),
             faults=tuple(BY_CODE[code] for code in shared.faults),
+            cause=None if shared.cause is None else BY_CODE[shared.cause],
+            trust_expires=shared.trust_expires,
         )
     except (msgspec.DecodeError, KeyError, ValueError) as error:
         detail = f"shared snapshot: {type(error).__name__}: {error}"

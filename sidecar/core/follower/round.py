@@ -4,6 +4,7 @@ A lease counts from the time at which the reads of the round were sent. So only 
 round are entered here.
 """
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -47,6 +48,7 @@ class Round:
     """
 
     __slots__ = (
+        "_no_quorum_cause",
         "acked",
         "faults",
         "fetched_keys",
@@ -75,6 +77,7 @@ class Round:
         self.fetched_keys: dict[tuple[PeerId, str], Reason] = {}
         self.acked: set[PeerId] = set()
         self.unmet: dict[Reason, None] = {}
+        self._no_quorum_cause: Reason | None = None
         self.is_void = self.is_reporting = False
         self.read_twice: set[PeerId] = set()
 
@@ -127,7 +130,27 @@ class Round:
         for reason in self.faults:
             self.unmet[reason] = None
         self.add_unmet(Reason.QUORUM_LOST)
+        self._no_quorum_cause = self._blame(need)
         return Reason.QUORUM_LOST.code
+
+    def _blame(self, need: int) -> Reason:
+        """Return the fault that so many peers share that the others are too few for a quorum.
+
+        So one peer with damaged data is not blamed while two others are down.
+        """
+        found = Counter(
+            BY_CODE[code]
+            for peer, vote in self.votes.items()
+            for code in self.results.get(peer, ())
+            if not vote.beats and code in BY_CODE
+        )
+        shared = [reason for reason, count in found.items() if count > len(self.results) - need]
+        # If one authority is late and another has a wrong key, waiting for the first can help.
+        shared.sort(key=lambda reason: (not reason.retryable, reason.code))
+        if shared:
+            return shared[0]
+        differ = Reason.PEER_DIVERGENCE in self.unmet
+        return Reason.PEER_DIVERGENCE if differ else Reason.QUORUM_LOST
 
     def spent_ms(self, now: Now) -> int:
         """Return the milliseconds since the round was sent."""
@@ -141,7 +164,10 @@ class Round:
 
     def with_faults(self, snapshot: Snapshot) -> Snapshot:
         """Return a snapshot that shows the faults and unmet conditions of this round."""
-        return replace(snapshot, faults=self.sorted_faults, unmet=self.sorted_unmet)
+        unmet = self.sorted_unmet
+        # With a quorum, each of the reasons prevents a lease, so the most lasting one is the cause.
+        cause = self._no_quorum_cause or min(unmet, key=lambda one: one.retryable, default=None)
+        return replace(snapshot, faults=self.sorted_faults, unmet=unmet, cause=cause)
 
     @property
     def sorted_faults(self) -> tuple[Reason, ...]:

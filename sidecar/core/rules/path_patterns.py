@@ -36,6 +36,25 @@ def is_plain(path: bytes) -> bool:
     return b"/." not in path or not {b".", b".."} & set(path.split(b"/"))
 
 
+def special_part(path: bytes) -> str:
+    """Return in words what keeps wildcards from matching a path, or "" if the path is plain."""
+    if is_plain(path):
+        return ""
+    if b"%" in path:
+        return "a percent sign (%)"
+    if b";" in path:
+        return "a semicolon (;)"
+    if path.translate(None, PLAIN):
+        return "a character that URLs do not permit there"
+    return "two slashes in a row (//)" if b"//" in path else "a segment of dots (. or ..)"
+
+
+def made_plain(path: bytes) -> bytes:
+    """Return a similar plain path. It serves to explain a denial, never to decide."""
+    segments = path.translate(None, path.translate(None, PLAIN)).split(b"/")[1:]
+    return b"".join(b"/" + (one if one.strip(b".") else b"_") for one in segments)
+
+
 def has_wildcard(pattern: bytes) -> bool:
     """Return whether a pattern may match more than one path."""
     return ONE in pattern.split(b"/") or pattern.endswith(b"/" + REST)
