@@ -1,0 +1,3 @@
+"""The servers and proxies that `make clients` runs."""
+
+ENTRIES = ()
