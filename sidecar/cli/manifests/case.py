@@ -14,6 +14,7 @@ from typing import Any, get_args
 
 from sidecar.cli.manifests import schema_parts
 from sidecar.cli.manifests.manifest import ManifestReader
+from sidecar.cli.manifests.server import SERVERS
 from sidecar.cli.manifests.value_types import (
     ValueType,
     flag,
@@ -276,6 +277,7 @@ SPEC = mapping(
             GIVEN, schema={**GIVEN.schema, "description": "Values for given in all test cases."}
         ),
         "cases": list_of(_CASE),
+        "servers": SERVERS,
     },
     required=("policies", "routes", "cases"),
 )

@@ -5,12 +5,13 @@ Rules:
 * A test case is decided by `decide`, the function that decides in a sidecar, with the policy and
   the route table as a sidecar compiles them. No second evaluator could disagree with the first.
 * A test case fails if a field of its `expect` differs. Fields that it leaves out are not compared.
+* Each operation of a server is a test case too, whose other values are the defaults.
 * A rule that decides no test case is reported, because a rule before it may shadow it.
 """
 
 import errno
-from collections.abc import Sequence
-from dataclasses import dataclass, fields
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from pathlib import Path
 
@@ -18,6 +19,7 @@ from sidecar import file_kind
 from sidecar.cli.manifests import loader, manifest
 from sidecar.cli.manifests.case import EXPECT, KIND, read_fixture
 from sidecar.cli.manifests.manifest import ManifestReader
+from sidecar.cli.manifests.server import ANY, METHODS, SERVERS, WEBSOCKET, Operation, Server
 from sidecar.config.yaml_document import Node
 from sidecar.core.decision.gate import Decision, Denial, Exempt, Permit, decide
 from sidecar.core.reason import ProtocolError
@@ -28,6 +30,9 @@ from sidecar.core.rules.policy import Policy, Rule
 from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.replay.fixture import Fixture
 from sidecar.file_kind import FileKind
+
+FORWARDED = "permit or exempt"
+_HANDSHAKE = ((b"connection", b"upgrade"), (b"upgrade", b"websocket"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +55,8 @@ class Expected:
 
     def is_met_by(self, actual: "Expected") -> bool:
         """Return whether every field that is stated here has the same value in `actual`."""
+        if self.decision == FORWARDED:
+            return actual.decision != "deny"
         pairs = ((getattr(self, field.name), getattr(actual, field.name)) for field in fields(self))
         return all(stated is None or stated == value for stated, value in pairs)
 
@@ -71,6 +78,8 @@ class Suite:
     policies: tuple[tuple[Path, Policy], ...]
     routes: RouteTable
     cases: tuple[Case, ...]
+    defaults: Fixture
+    servers: tuple[Server, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,7 +122,8 @@ def load(
     if kind != KIND:
         return None
     _, spec = manifest.read_frame(reader, root, KIND)
-    fields = reader.mapping(spec, "spec", ("policies", "routes", "cases"), ("defaults",))
+    optional = ("defaults", "servers")
+    fields = reader.mapping(spec, "spec", ("policies", "routes", "cases"), optional)
     routes_file = routes_file or _named_file(reader, fields.get("routes"), "spec.routes", path)
     # Read first, because it names the headers for the model and the tenant of a test case.
     table = routes.parse(loader.load_routes(routes_file)) if routes_file else None
@@ -121,12 +131,47 @@ def load(
     items = reader.items(fields.get("cases"), "spec.cases")
     reader.check_distinct(items, "name")
     cases = tuple(_case(reader, node, where, defaults, table) for node, where in items)
+    servers = SERVERS.read(reader, fields.get("servers"), "spec.servers")
+    cases += tuple(case for server in servers for case in _server_cases(server, defaults))
     named = reader.items(fields.get("policies"), "spec.policies")
     policies = [policy_file] if policy_file else [_named_file(reader, *one, path) for one in named]
     reader.raise_problems()
     assert table is not None  # otherwise there was a problem
     compiled = tuple((file, policy.parse(loader.load_policy(file))) for file in policies if file)
-    return Suite(path, compiled, table, cases)
+    return Suite(path, compiled, table, cases, defaults, servers)
+
+
+def compare(suite: Suite, operations: Sequence[Operation]) -> list[Result]:
+    """Decide the operations of a running server: each must be permitted, or named as left out."""
+    permitted = [one for server in suite.servers for one in server.permitted]
+    left_out = [
+        one for server in suite.servers for group in server.left_out for one in group.operations
+    ]
+    cases: list[Case] = []
+    for operation in operations:
+        is_named = any(one.includes(operation) for one in left_out)
+        is_denied = is_named and not any(one.includes(operation) for one in permitted)
+        cases += _operation_cases("OpenAPI", operation, suite.defaults, is_denied=is_denied)
+    return run(replace(suite, cases=tuple(cases)))
+
+
+def _server_cases(server: Server, defaults: Fixture) -> Iterator[Case]:
+    for operation in server.permitted:
+        yield from _operation_cases(server.name, operation, defaults, is_denied=False)
+    for group in server.left_out:
+        for operation in group.operations:
+            yield from _operation_cases(server.name, operation, defaults, is_denied=True)
+
+
+def _operation_cases(
+    source: str, operation: Operation, defaults: Fixture, *, is_denied: bool
+) -> Iterator[Case]:
+    expected = Expected("deny" if is_denied else FORWARDED)
+    for method in METHODS if operation.method == ANY else (operation.method,):
+        fixture = replace(defaults, method=method, path=operation.example_path, query="")
+        if method == WEBSOCKET:
+            fixture = replace(fixture, method="GET", headers=defaults.headers + _HANDSHAKE)
+        yield Case(f"{source}: {method} {operation.path}", fixture, expected)
 
 
 def _named_file(reader: ManifestReader, node: Node | None, key: str, suite: Path) -> Path | None:

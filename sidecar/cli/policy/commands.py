@@ -22,7 +22,7 @@ from sidecar.cli.manifests.loader import load, load_policy, load_routes
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_PATH, FILE, output_option
 from sidecar.cli.output import console
-from sidecar.cli.policy import cases, coverage
+from sidecar.cli.policy import cases, coverage, openapi
 from sidecar.cli.policy.cases import Result, Suite
 from sidecar.config.problem import Problem
 from sidecar.core import canonical
@@ -109,6 +109,9 @@ def check(places: tuple[Path, ...], output: str) -> None:
               help="Policy to test.  [default: spec.policies of the test cases]")  # fmt: skip
 @click.option("--routes", "routes_file", type=EXISTING_FILE,
               help="Route table to use.  [default: spec.routes of the test cases]")  # fmt: skip
+@click.option("--openapi", "openapi_file", type=EXISTING_FILE,
+              help="OpenAPI description of your server, in JSON. Each of its operations must be "
+                   "permitted, or listed under leftOut in spec.servers.")  # fmt: skip
 @click.option(
     "--fail-on-empty", is_flag=True, help="Exit with status 2 if the files contain no test case."
 )
@@ -128,6 +131,7 @@ def test(
     *,
     policy_file: Path | None,
     routes_file: Path | None,
+    openapi_file: Path | None,
     fail_on_empty: bool,
     covering: bool,
     threshold: float | None,
@@ -143,6 +147,9 @@ def test(
     """
     suites = _suites(places, policy_file, routes_file)
     results = [result for suite in suites for result in cases.run(suite)]
+    if openapi_file is not None:
+        operations = openapi.read(openapi_file)
+        results += [result for suite in suites for result in cases.compare(suite, operations)]
     undecided = cases.undecided_rules(suites, results)
     coverages = coverage.measure(suites) if covering or threshold is not None else []
     if output == "json":
