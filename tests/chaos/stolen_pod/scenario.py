@@ -3,11 +3,15 @@
 While the thief attacks, a client calls every other sidecar, a new pod starts, and an operator looks
 at the fleet, halts it and clears the halt. Every second sidecar uses freshness by nonce, and some
 belong to the service of the stolen pod.
+
+Real peers and authorities do not share their cores with twenty sidecars. So the honest sidecars run
+at a lower priority than the peers, the authority and the thief.
 """
 
 import asyncio
 import contextlib
 import json
+import math
 import os
 import signal
 import sys
@@ -38,7 +42,8 @@ NEW_POD_MAX_MS = 5_000  # from its open port to its first permit
 SIGNED_MAX_MS = 3_000  # from the start of the command, plus the time that `halt --help` takes
 COMMAND_MAX_MS = 45_000  # commands read the whole fleet, with all that the thief has written
 WAIT_MAX_S = 20
-REQUEST_PERIOD_S = 0.1
+REQUEST_PERIOD_S = 0.3  # a gate that closes between two requests says so in its log
+SIDECAR_NICE = 5
 PERMIT, HALTED = "permit", "EG901"
 PEERS = ("--config", "authority.yaml")
 
@@ -80,6 +85,8 @@ def play(folder, options, say):
         fleet.command(*fleet.issue_command("policy.yaml", "--max-diverged", "1"))
         for sidecar in fleet.sidecars[:-1]:
             sidecar.wait_until_listening()
+            for thread in Path(f"/proc/{sidecar.pid}/task").iterdir():
+                os.setpriority(os.PRIO_PROCESS, int(thread.name), SIDECAR_NICE)
         run = _Run(fleet, options, say)
         uvloop.run(run.play(stolen, fleet.sidecars[1:-1], new))
         return run.result
@@ -92,6 +99,7 @@ class _Run:
         self.answers = Counter()  # by sidecar and answer, once the sidecar has served
         self.serving = []
         self.is_halt_expected = self.is_over = False
+        self.attacked_from = math.inf  # in seconds since 1970
 
     async def play(self, stolen, honest, new):
         timeout = aiohttp.ClientTimeout(total=WAIT_MAX_S)
@@ -119,6 +127,7 @@ class _Run:
     @contextlib.contextmanager
     def attack(self, stolen):
         stolen.end()
+        self.attacked_from = time.time()
         facts = {fact["event"]: fact for fact in self.fleet.authority.facts()}
         addresses = [facts[f"{kind}_listening"]["address"] for kind in ("status", "public")]
         plan = {
@@ -233,7 +242,7 @@ class _Run:
             self.measure("halt signed after ms", signed_ms - began_ms, signed_max_ms)
             for sidecar in self.serving:
                 *_, heard = (fact for fact in sidecar.facts() if fact["event"] == "order")
-                heard_ms = datetime.fromisoformat(heard["ts"]).timestamp() * 1000
+                heard_ms = _time_s(heard) * 1000
                 self.measure("halt heard after ms", heard_ms - signed_ms, HALT_MAX_MS)
         keys = ("--key", "trust/keys/resume-1.key", "--key", "trust/keys/resume-2.key")
         await self.command("clear", "--reason", "chaos", *keys)
@@ -254,6 +263,15 @@ class _Run:
                 self.result.figures["permits"] += count
             else:
                 self.result.wrong.append(f"{name} answered {count} requests with {answer}")
+        for sidecar in self.serving:
+            for fact in sidecar.facts():
+                is_closing = fact["event"] == "gate_state" and fact["from"] == "running"
+                if is_closing and fact["to"] != "halted" and _time_s(fact) > self.attacked_from:
+                    self.result.wrong.append(f"{sidecar.name} closed with {fact['reason']}")
+
+
+def _time_s(fact):
+    return datetime.fromisoformat(fact["ts"]).timestamp()
 
 
 def _cpu_s(process):
