@@ -19,6 +19,7 @@ from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
 VALUES_MAX = 250_000  # keys count, too; no policy that fits into a signed file has as many
+SEPARATORS_MAX = 1_000_000  # commas and line ends, which are much quicker to count than values
 _NULLS = frozenset(("", "~", "null", "Null", "NULL"))
 
 
@@ -80,6 +81,9 @@ def parse(
     """
     if len(text) > max_bytes:
         raise ConfigError([Problem("", f"is longer than {max_bytes} bytes", source)])
+    if text.count(",") + text.count("\n") > SEPARATORS_MAX:
+        problem = f"has more than {SEPARATORS_MAX:,} commas and lines; split it"
+        raise ConfigError([Problem("", problem, source)])
     try:
         documents, problems = _read_documents(text, source)
     except yaml.MarkedYAMLError as error:

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sidecar.config import yaml_document
 from sidecar.config.problem import ConfigError
 from sidecar.config.yaml_document import Items, Scalar, Table, parse
 
@@ -71,3 +72,10 @@ def test_a_text_that_nests_too_deeply_is_refused_before_it_is_parsed(text):
     """The parser in C would end the process."""
     with pytest.raises(ConfigError, match=r"x:1:\d+: nests more than 100 levels deep"):
         parse(text * 300_000, "x", max_bytes=8 * 1024 * 1024)
+
+
+def test_a_document_with_too_many_values_is_refused(monkeypatch):
+    monkeypatch.setattr(yaml_document, "VALUES_MAX", 4)
+    parse("[a, b, c]", "file")
+    with pytest.raises(ConfigError, match="has more than 4 values"):
+        parse("[a, b, c, d]", "file")

@@ -120,7 +120,7 @@ EXCESSES = {
     **_each("aliases", _aliases, "has aliases that expand", _CHECK, _INJECT),
     **_each("long aliases", _long_aliases, "has aliases that expand", _INJECT),
     **_each(
-        "values", lambda: f"[{'a,' * TIMES * yaml_document.VALUES_MAX}]", "values; split it",
+        "values", lambda: f"[{'a,' * TIMES * yaml_document.VALUES_MAX}]", "lines; split it",
         "policy check {}",
     ),
     **_each("errors", lambda: _unknown_keys(POLICY), _MORE_ERRORS, "policy check {}"),

@@ -15,7 +15,7 @@ from sidecar.config import problem, yaml_document
 from sidecar.config.as_written import yaml_limits
 from sidecar.core import canonical
 from sidecar.core.issuer import fleet
-from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_reads
+from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_search
 from sidecar.core.log import note, record
 from sidecar.core.objects import beat, epoch, halt, report, trust
 from sidecar.core.rules import clause_check, policy, profile, routes
@@ -42,13 +42,14 @@ SIZES = {
     "a line in a pipe, a device or a compressed file": log_files.LINE_MAX_BYTES,
     "a value that a pod has written": batches.VALUE_MAX_BYTES,
     "the reply to one batch of reads": batches.REPORTS_MAX_BYTES,
-    "the reply to one search for names": pod_reads.SCAN_MAX_BYTES,
+    "the reply to one search for names": pod_search.SCAN_MAX_BYTES,
 }
 COUNTS = {
     "levels of YAML": yaml_limits.DEPTH_MAX,
     "levels of a signed object": canonical.DEPTH_MAX,
     "characters of a configuration": yaml_document.MAX_BYTES,
     "keys and values in a YAML file of Epochgate": yaml_document.VALUES_MAX,
+    "commas and lines in a YAML file of Epochgate": yaml_document.SEPARATORS_MAX,
     "keys and values in a document of another program": yaml_limits.VALUES_MAX,
     "factor by which aliases lengthen a text": yaml_limits.ALIAS_FACTOR_MAX,
     "characters of a text with its aliases expanded": yaml_limits.EXPANDED_MAX_CHARACTERS,
