@@ -15,6 +15,8 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.proxy import local_reply
 from sidecar.proxy.context import EXEMPT_HEADERS, ProxyContext
+from sidecar.proxy.error_forms.failure import describe
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller, encode_body
 from sidecar.proxy.http1.header_names import RESERVED
 
 DENIAL_STATUS = 403
@@ -26,7 +28,7 @@ FOR_SERVICE = (
 )  # fmt: skip
 
 _EMPTY = dict.fromkeys(FOR_SERVICE, b"")
-_PROBLEM_HEADERS = b"content-type: application/problem+json\r\ncache-control: no-store\r\n"
+_BODY_HEADERS = b"content-type: %b\r\ncache-control: no-store\r\n"
 
 
 class Answer(NamedTuple):
@@ -35,7 +37,7 @@ class Answer(NamedTuple):
     Attributes:
         permits: Whether the proxy may forward the request.
         headers: Values by name. A permit has all names of `FOR_SERVICE`.
-        body: The problem document of a denial.
+        body: The body of a denial, in the form of the client's protocol.
         to_remove: Headers of the client that must not reach the service.
     """
 
@@ -68,12 +70,14 @@ def exemption(head: RequestHead) -> Answer:
     return _permitting(EXEMPT_HEADERS, head)
 
 
-def denial(context: ProxyContext, why: Denial, decision_id: str | None, now: Now) -> Answer:
+def denial(
+    context: ProxyContext, why: Denial, caller: Caller, decision_id: str | None, now: Now
+) -> Answer:
     """Return the answer for a denial. `decision_id` is None if there is no record."""
     lines = context.token_header(why.snapshot, decision_id, "deny", now)
     if decision_id is not None:
         lines += local_reply.receipt_header(context.recorder.receipt(decision_id))
-    return _denying(why, decision_id, now, lines)
+    return _denying(why, caller, decision_id, now, lines)
 
 
 def _permitting(lines: bytes, head: RequestHead) -> Answer:
@@ -82,10 +86,13 @@ def _permitting(lines: bytes, head: RequestHead) -> Answer:
     return Answer(permits=True, headers=headers, to_remove=unused + foreign_names(head))
 
 
-def _denying(why: Denial, decision_id: str | None, now: Now, lines: bytes) -> Answer:
-    reason, snapshot = why.reason, why.snapshot
-    lines = _PROBLEM_HEADERS + local_reply.denial_headers(reason, snapshot, decision_id) + lines
-    body = local_reply.problem(reason, snapshot, decision_id, now, why.message, DENIAL_STATUS)
+def _denying(
+    why: Denial, caller: Caller, decision_id: str | None, now: Now, lines: bytes
+) -> Answer:
+    failure, form = describe(why, now), caller.form
+    own = local_reply.denial_headers(failure, form, decision_id)
+    lines = _BODY_HEADERS % form.content_type + own + lines
+    body = encode_body(failure, caller, decision_id, now, DENIAL_STATUS)
     return Answer(permits=False, headers=_by_name(lines), body=body)
 
 
@@ -94,4 +101,6 @@ def _by_name(lines: bytes) -> dict[bytes, bytes]:
 
 
 # The answer if even a denial cannot be made. It needs nothing that could fail at that time.
-LAST_RESORT = _denying(Denial(Reason.INTERNAL_ERROR, CLOSED), None, Now(BootNs(0), WallMs(0)), b"")
+LAST_RESORT = _denying(
+    Denial(Reason.INTERNAL_ERROR, CLOSED), UNKNOWN_CALLER, None, Now(BootNs(0), WallMs(0)), b""
+)

@@ -35,6 +35,9 @@ from sidecar.ext_authz import answer, original_request
 from sidecar.ext_authz.answer import Answer
 from sidecar.ext_authz.original_request import PARTIAL_BODY, Source, UnclearRequestError
 from sidecar.proxy.context import RECORDED_OUTCOMES, Outcome, ProxyContext
+from sidecar.proxy.error_forms.caller import caller_of, form_of
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
+from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES
 from sidecar.proxy.http1 import client_address, request_mark
 from sidecar.proxy.http1.header_names import TEST_HEADER
 from sidecar.proxy.http1.request_parser import BODILESS, ParsedRequest
@@ -72,9 +75,9 @@ class Check:
     """
 
     __slots__ = (
-        "_body_bytes", "_context", "_decision", "_decision_id", "_has_ended", "_is_durable",
-        "_is_sent", "_partial_marks", "_refusal", "_refused_marks", "_request", "_scanner",
-        "_started_ns", "_withdrawn", "source",
+        "_body_bytes", "_context", "_decision", "_decision_id", "_first", "_has_ended",
+        "_is_durable", "_is_sent", "_last", "_partial_marks", "_refusal", "_refused_caller",
+        "_refused_marks", "_request", "_scanner", "_started_ns", "_withdrawn", "source",
     )  # fmt: skip
 
     def __init__(self, context: ProxyContext, source: Source) -> None:
@@ -85,6 +88,8 @@ class Check:
         self._partial_marks: list[bytes] = []  # the values of Envoy's header about the body
         self._scanner: model_in_body.ModelScanner | None = None
         self._body_bytes = 0
+        self._first = self._last = b""  # the edges of the body, which hold a JSON-RPC ID
+        self._refused_caller = UNKNOWN_CALLER
         self._refusal: Denial | None = None
         self._refused_marks: request_mark.Annotations = ()  # of a head that could not be parsed
         self._decision: Decision | None = None
@@ -121,6 +126,7 @@ class Check:
         except ProtocolError:
             marks = [value for name, value in headers if name == TEST_HEADER]
             self._refused_marks = request_mark.annotations(marks[0].strip()) if marks else ()
+            self._refused_caller = Caller(form_of(method, target.partition(b"?")[0], headers))
             raise
         head = request.head
         if client:
@@ -147,6 +153,8 @@ class Check:
         """
         assert self._request is not None
         self._body_bytes += len(data)
+        self._first += data[: EDGE_BYTES - len(self._first)]
+        self._last = (self._last + data[-EDGE_BYTES:])[-EDGE_BYTES:]
         if self._body_bytes and self._request.head.method in BODILESS:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "body of a method that has none")
         if 0 < self._context.limits.body_bytes < self._body_bytes:
@@ -299,7 +307,14 @@ class Check:
                 self._is_sent = True
                 return encoded
             decision = self._withdrawn = Denial(reason, context.gate.snapshot)
-        return encode(answer.denial(context, decision, self._decision_id, now))
+        return encode(answer.denial(context, decision, self._caller(), self._decision_id, now))
+
+    def _caller(self) -> Caller:
+        request = self._request
+        if request is None:
+            return self._refused_caller
+        form = form_of(request.head.method, request.head.path, request.head.headers)
+        return caller_of(form, self._first, self._last if self._has_whole_body(request) else b"")
 
     def _reason_to_withdraw(self, permit: Permit, head: RequestHead, now: Now) -> Reason | None:
         # The headers for the service name the lease of the decision, so that lease must be valid.

@@ -1,35 +1,32 @@
-"""Responses that the proxy makes itself: denials and upstream errors, as problem+json.
+"""Responses that the proxy makes itself: denials, upstream errors, and the last event of a stream.
 
-* Their text comes from the reason table, the snapshot, and the message that the signed policy sets.
-  They repeat nothing of the request, and tell nothing about peers, keys or prompts.
-* OpenAI clients can read them: `error` is an extension member in their format.
+* `error_forms/` has their text and the body for each protocol. They repeat nothing of the request
+  except a JSON-RPC ID.
 * `retry-after` depends on the decision ID, so clients don't all return in the same second.
+* They have no CORS headers, because only the service knows which origins may read its responses.
 
 Source: RFC 9457; RFC 9110 section 10.2.3.
 """
 
 import zlib
 from email.utils import formatdate
-
-import msgspec
+from functools import lru_cache
 
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
+from sidecar.proxy.error_forms.failure import Failure
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller, Form, encode_body
 from sidecar.proxy.http1 import serializer
 from sidecar.proxy.http1.request_parser import METHODS
 
 RETRY_AFTER_S = 1
 RETRY_JITTER_S = 2
 RETRY_AFTER_MAX_S = 30
+MESSAGE_HEADER_BYTES = 512  # proxies refuse responses with large heads
 
-# Reasons that lie with the upstream. The response says so, because the gate did not deny anything.
-UPSTREAM_REASONS = frozenset(
-    {Reason.UPSTREAM_UNREACHABLE, Reason.UPSTREAM_INVALID, Reason.UPSTREAM_TIMEOUT}
-)
 METHODS_HEADER = b"allow: " + b", ".join(sorted(METHODS)) + b"\r\n"
-
-_encode = msgspec.json.Encoder().encode
+_VISIBLE = bytes([byte if chr(byte).isprintable() else 0x20 for byte in range(256)])
 
 
 def retry_after_s(decision_id: str | None) -> int:
@@ -38,48 +35,89 @@ def retry_after_s(decision_id: str | None) -> int:
     return min(RETRY_AFTER_S + jitter, RETRY_AFTER_MAX_S)
 
 
-def problem(
-    reason: Reason,
-    snapshot: Snapshot,
+def encode_response(
+    failure: Failure,
+    caller: Caller,
     decision_id: str | None,
     now: Now,
-    message: str = "",
-    status: int = 0,
+    method: bytes | None,
+    *,
+    keep_alive: bool,
+    receipt: bytes = b"",
+    token_header: bytes = b"",
 ) -> bytes:
-    """Return the JSON body of a response.
+    """Return a complete response.
 
     Args:
-        reason: Why the request failed.
-        snapshot: The snapshot that the decision was based on.
+        failure: Why the request failed.
+        caller: The form in which the client expects the error.
         decision_id: The ID of the audit record, or None if there is none.
         now: The current time.
-        message: The message that the policy sets for this reason, or "".
-        status: The status of the response, if it is not that of the reason.
+        method: The method of the request, or None if it could not be parsed.
+        keep_alive: Whether the client can reuse the connection.
+        receipt: Log name, index and hash of the audit record, or b"".
+        token_header: The header line with the token for the next gate, or b"".
     """
-    ending = f": {message}" if message else "."
-    is_upstream = reason in UPSTREAM_REASONS
-    start = "The upstream failed" if is_upstream else "Denied by epochgate"
-    return _encode(
-        {
-            "type": reason.urn,
-            "title": reason.title,
-            "status": status or reason.status,
-            "detail": f"{start}: {reason.slug} ({reason.code}){ending}",
-            "instance": f"urn:epochgate:decision:{decision_id}" if decision_id else None,
-            "reason": reason.code,
-            "state": snapshot.state(now).value,
-            "retryable": reason.retryable,
-            "causes": [fault.code for fault in snapshot.faults],
-            "validation": reason.validation,
-            "epoch": snapshot.epoch.seq if snapshot.epoch else None,
-            "error": {
-                "message": f"{start}: {reason.title} ({reason.code})" + (ending if message else ""),
-                "type": "upstream_error" if is_upstream else "governance_denial",
-                "code": reason.code,
-                "param": None,
-            },
-        }
-    )
+    reason = failure.reason
+    body = b"" if method == b"OPTIONS" else encode_body(failure, caller, decision_id, now)
+    lines = [
+        serializer.status_line(reason.status),
+        b"content-type: %b\r\n" % caller.form.content_type if body else b"",
+        b"content-length: %d\r\n" % len(body),
+        b"cache-control: no-store\r\n",
+        _date_header(now.wall // 1000),
+        denial_headers(failure, caller.form, decision_id),
+        METHODS_HEADER if reason is Reason.METHOD_NOT_ALLOWED else b"",
+        receipt_header(receipt),
+        token_header,
+        b"" if keep_alive else serializer.CLOSE,
+        b"\r\n",
+        b"" if method == b"HEAD" else body,
+    ]
+    return b"".join(lines)
+
+
+@lru_cache(maxsize=1)
+def _date_header(second: int) -> bytes:
+    return f"date: {formatdate(second, usegmt=True)}\r\n".encode()
+
+
+def receipt_header(receipt: bytes) -> bytes:
+    """Return the header line with a receipt, or b"" without one."""
+    return b"x-epochgate-receipt: " + receipt + b"\r\n" if receipt else b""
+
+
+def denial_headers(failure: Failure, form: Form, decision_id: str | None) -> bytes:
+    """Return the header lines that say why a request failed, and whether to try it again."""
+    reason, snapshot = failure.reason, failure.snapshot
+    origin = b"upstream" if failure.is_upstream else b"gate"
+    lines = [b"x-epochgate-origin: " + origin + b"\r\n"]
+    lines.append(f"x-epochgate-decision: deny\r\nx-epochgate-reason: {reason.code}\r\n".encode())
+    if decision_id:
+        lines.append(f"x-epochgate-decision-id: {decision_id}\r\n".encode())
+    if snapshot.epoch:
+        lines.append(f"x-epochgate-epoch: {snapshot.epoch.seq}\r\n".encode())
+    if failure.retryable:
+        lines.append(b"retry-after: %d\r\n" % retry_after_s(decision_id))
+    lines.append(b"x-should-retry: %b\r\n" % (b"true" if failure.retryable else b"false"))
+    if form.message_header:
+        text = failure.text.encode("ascii", "replace")[:MESSAGE_HEADER_BYTES]
+        lines.append(b"x-error-message: %b\r\n" % text.translate(_VISIBLE).rstrip())
+    return b"".join(lines)
+
+
+def encode_last_event(
+    failure: Failure, caller: Caller, decision_id: str | None, now: Now, *, as_line: bool = False
+) -> bytes:
+    """Return the last event of a stream that was cut. It contains the same JSON as a denial.
+
+    `as_line` says that the stream is not one of server-sent events. The result is then a line of
+    JSON, or b"" if the client's protocol has no such line and it could be taken for data.
+    """
+    if as_line and not caller.form.last_line:
+        return b""
+    body = encode_body(failure, caller, decision_id, now)
+    return body + b"\n" if as_line else caller.form.event % body
 
 
 def encode_reply(
@@ -94,60 +132,23 @@ def encode_reply(
     message: str = "",
     token_header: bytes = b"",
 ) -> bytes:
-    """Return a complete response.
-
-    Args:
-        reason: Why the request failed.
-        snapshot: The snapshot that the decision was based on.
-        decision_id: The ID of the audit record, or None if there is none.
-        now: The current time.
-        method: The method of the request, or None if it could not be parsed.
-        keep_alive: Whether the client can reuse the connection.
-        receipt: Log name, index and hash of the audit record, or b"".
-        message: The message that the policy sets for this reason, or "".
-        token_header: The header line with the token for the next gate, or b"".
-    """
-    body = b"" if method == b"OPTIONS" else problem(reason, snapshot, decision_id, now, message)
-    lines = [
-        serializer.status_line(reason.status),
-        b"content-type: application/problem+json\r\n" if body else b"",
-        b"content-length: %d\r\n" % len(body),
-        b"cache-control: no-store\r\n",
-        f"date: {formatdate(now.wall / 1000, usegmt=True)}\r\n".encode(),
-        denial_headers(reason, snapshot, decision_id),
-        METHODS_HEADER if reason is Reason.METHOD_NOT_ALLOWED else b"",
-        receipt_header(receipt),
-        token_header,
-        b"" if keep_alive else serializer.CLOSE,
-        b"\r\n",
-        b"" if method == b"HEAD" else body,
-    ]
-    return b"".join(lines)
-
-
-def receipt_header(receipt: bytes) -> bytes:
-    """Return the header line with a receipt, or b"" without one."""
-    return b"x-epochgate-receipt: " + receipt + b"\r\n" if receipt else b""
-
-
-def denial_headers(reason: Reason, snapshot: Snapshot, decision_id: str | None) -> bytes:
-    """Return the header lines that say why a request failed, and whether to try it again."""
-    origin = b"upstream" if reason in UPSTREAM_REASONS else b"gate"
-    lines = [b"x-epochgate-origin: " + origin + b"\r\n"]
-    lines.append(f"x-epochgate-decision: deny\r\nx-epochgate-reason: {reason.code}\r\n".encode())
-    if decision_id:
-        lines.append(f"x-epochgate-decision-id: {decision_id}\r\n".encode())
-    if snapshot.epoch:
-        lines.append(f"x-epochgate-epoch: {snapshot.epoch.seq}\r\n".encode())
-    if reason.retryable:
-        lines.append(b"retry-after: %d\r\n" % retry_after_s(decision_id))
-    lines.append(b"x-should-retry: %b\r\n" % (b"true" if reason.retryable else b"false"))
-    return b"".join(lines)
+    """Return a complete response for a client of an unknown protocol."""
+    failure = Failure(reason, snapshot, reason.title, message, reason.retryable)
+    return encode_response(
+        failure,
+        UNKNOWN_CALLER,
+        decision_id,
+        now,
+        method,
+        keep_alive=keep_alive,
+        receipt=receipt,
+        token_header=token_header,
+    )
 
 
 def encode_error_event(
     reason: Reason, snapshot: Snapshot, decision_id: str | None, now: Now
 ) -> bytes:
-    """Return the last event of a stream that was cut. It contains the same JSON as a denial."""
-    body = problem(reason, snapshot, decision_id, now)
-    return b"event: error\ndata: " + body + b"\n\n"
+    """Return the last event for a client of an unknown protocol."""
+    failure = Failure(reason, snapshot, reason.title, "", reason.retryable)
+    return encode_last_event(failure, UNKNOWN_CALLER, decision_id, now)

@@ -14,6 +14,9 @@ from sidecar.core.instant import Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request import model_in_body
 from sidecar.proxy.context import Connection
+from sidecar.proxy.error_forms.caller import caller_of, form_of
+from sidecar.proxy.error_forms.forms import Caller
+from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES
 from sidecar.proxy.http1 import serializer
 from sidecar.proxy.http1.body_decoder import BROKEN, BodyDecoder, BodyLimits, choose_decoder
 from sidecar.proxy.http1.request_parser import ParsedRequest
@@ -38,8 +41,8 @@ class RequestBody:
     """
 
     __slots__ = (
-        "_body", "_buffered", "_client_wait_start", "_period_bytes", "_request", "_scanner", "done",
-        "paused", "preread_limit",
+        "_body", "_buffered", "_client_wait_start", "_first", "_last", "_period_bytes", "_request",
+        "_scanner", "done", "paused", "preread_limit",
     )  # fmt: skip
 
     def __init__(self, request: ParsedRequest, limits: BodyLimits) -> None:
@@ -49,6 +52,7 @@ class RequestBody:
         self._client_wait_start = 0  # boot time when the timeout last restarted; 0 if it is off
         self._buffered: WaitingBody | None = None  # payload that was read before the decision
         self._scanner: model_in_body.ModelScanner | None = None
+        self._first = self._last = b""  # the edges of the payload, which hold a JSON-RPC ID
         self.preread_limit = 0
         self.paused = False
         self.done = not (request.length or request.chunked)
@@ -140,6 +144,12 @@ class RequestBody:
             return False
         return self.done
 
+    def caller(self, *, in_stream: bool = False) -> Caller:
+        """Return what an error has to match of this request; see `caller_of`."""
+        head = self._request.head
+        form = form_of(head.method, head.path, head.headers)
+        return caller_of(form, self._first, self._last if self.done else b"", in_stream=in_stream)
+
     def close(self) -> None:
         """Read no more, and free the buffered bytes."""
         self.done = True
@@ -199,6 +209,9 @@ class RequestBody:
         payload, taken, self.done = self._body.feed(data, 0)
         connection.buffer = received[taken:] if taken < len(received) else b""
         self._period_bytes += taken
+        if len(self._first) < EDGE_BYTES:
+            self._first += payload[: EDGE_BYTES - len(self._first)]
+        self._last = (self._last + payload[-EDGE_BYTES:])[-EDGE_BYTES:]
         if connection.eof and not self.done and not connection.buffer:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "the client closed its side too early")
         return payload

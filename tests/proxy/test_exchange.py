@@ -424,7 +424,7 @@ async def test_an_event_stream_is_cut_with_an_event_and_without_a_last_chunk() -
         world.hold()  # the change itself cuts the stream, without any further event
         assert world.observer.cuts == [Reason.QUORUM_LOST]
         event = await client.chunk()
-        assert event.startswith(b"event: error\ndata: {")
+        assert b"event: error\n" in event
         problem = json.loads(event.partition(b"data: ")[2])
         assert (problem["reason"], problem["error"]["type"]) == ("EG801", "governance_denial")
         assert await client.ended() == b""

@@ -15,7 +15,7 @@ async def test_an_event_stream_cut_at_shutdown_ends_with_an_event_that_says_why(
         assert await client.chunk() == b"data: 1\n\n"
         closing = asyncio.create_task(world.server.close())
         event = await client.chunk()
-        assert event.startswith(b"event: error\ndata: {")
+        assert b"event: error\n" in event
         assert b"EG904" in event
         assert await client.ended() == b""  # without a last chunk
         await client.close()

@@ -4,14 +4,23 @@ import json
 
 import pytest
 
+from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.reason import Reason
-from sidecar.proxy.local_reply import encode_error_event, encode_reply, retry_after_s
+from sidecar.proxy import local_reply
+from sidecar.proxy.error_forms.failure import Failure, describe
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER
+from sidecar.proxy.local_reply import encode_last_event, retry_after_s
 from tests.proxy.world import EPOCH
 
 NOW = Now(BootNs(0), WallMs(1_800_000_000_000))
 SEEN = Snapshot(epoch=EPOCH, no_lease_reason=Reason.LEASE_EXPIRED, faults=(Reason.QUORUM_LOST,))
+
+
+def encode_reply(reason, snapshot, *arguments, keep_alive, message=""):
+    failure = Failure(reason, snapshot, reason.title, message, reason.retryable)
+    return local_reply.encode_response(failure, UNKNOWN_CALLER, *arguments, keep_alive=keep_alive)
 
 
 def split(answer: bytes) -> tuple[bytes, dict[bytes, bytes], bytes]:
@@ -38,8 +47,8 @@ def test_every_reason_has_a_valid_reply(reason: Reason) -> None:
     assert b"connection" not in headers
     problem = json.loads(body)
     assert list(problem) == [
-        "type", "title", "status", "detail", "instance", "reason", "state", "retryable", "causes",
-        "validation", "epoch", "error",
+        "error", "type", "title", "status", "detail", "instance", "reason", "state", "retryable",
+        "causes", "validation", "epoch",
     ]  # fmt: skip
     assert problem["type"] == f"urn:epochgate:reason:{reason.code}"
     assert problem["instance"] == "urn:epochgate:decision:ab-1"
@@ -78,7 +87,8 @@ def test_replies_to_head_and_options_have_no_body() -> None:
 
 
 def test_the_last_event_is_a_single_valid_event() -> None:
-    event = encode_error_event(Reason.LEASE_EXPIRED, SEEN, "ab-1", NOW)
+    failure = describe(Denial(Reason.LEASE_EXPIRED, SEEN), NOW)
+    event = encode_last_event(failure, UNKNOWN_CALLER, "ab-1", NOW)
     assert event.startswith(b"event: error\ndata: {")
     assert event.count(b"\n") == 3
     assert event.endswith(b"}\n\n")

@@ -48,6 +48,7 @@ class Form:
         shape: Turns the members of the problem document into those of this form.
         event: The last server-sent event of a stream; `%b` stands for the JSON.
         message_header: Whether `x-error-message` repeats the text of the error.
+        last_line: Whether a stream of newline-delimited JSON can end with an error.
     """
 
     name: str
@@ -55,6 +56,7 @@ class Form:
     shape: Callable[[Failure, Members, RequestId], Members]
     event: bytes
     message_header: bool = False
+    last_line: bool = False
 
 
 def _kind(failure: Failure) -> str:
@@ -99,7 +101,7 @@ PROBLEM: Final = Form("other", _PROBLEM_JSON, _openai, _NAMED_EVENT)
 OPENAI: Final = Form("OpenAI", _PROBLEM_JSON, _openai, _NAME_LAST_EVENT)
 ANTHROPIC: Final = Form("Anthropic", _JSON, _anthropic, _NAMED_EVENT)
 OPEN_INFERENCE: Final = Form("Open Inference Protocol", _JSON, _text, _PLAIN_EVENT)
-OLLAMA: Final = Form("Ollama", _JSON, _text, _PLAIN_EVENT)
+OLLAMA: Final = Form("Ollama", _JSON, _text, _PLAIN_EVENT, last_line=True)
 TGI: Final = Form("TGI", _JSON, _tgi, _PLAIN_EVENT, message_header=True)
 MCP: Final = Form("MCP", _JSON, _json_rpc, _MESSAGE_EVENT)
 A2A_JSON_RPC: Final = Form("A2A over JSON-RPC", _JSON, _json_rpc, _PLAIN_EVENT)
