@@ -26,6 +26,8 @@ from sidecar.core.request.parent_decision import UNCHECKED, DecisionTokens, Verd
 from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.proxy import fence_signer as fence
 from sidecar.proxy import local_reply, mirror
+from sidecar.proxy.error_forms.failure import describe
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
 from sidecar.proxy.fence_signer import FenceSigner
 from sidecar.proxy.http1.body_decoder import BodyLimits
 from sidecar.proxy.http1.client_address import ClientAddresses
@@ -277,13 +279,19 @@ class ProxyContext:
             self.recorder.when_durable(upstream.resume_response)
 
     def encode_local_reply(
-        self, why: Denial, decision_id: str | None, now: Now, method: bytes | None, *, keep: bool
+        self,
+        why: Denial,
+        decision_id: str | None,
+        now: Now,
+        method: bytes | None,
+        *,
+        keep: bool,
+        caller: Caller = UNKNOWN_CALLER,
     ) -> bytes:
         """Return a local reply. `keep` says whether the connection stays open."""
         receipt = b"" if decision_id is None else self.recorder.receipt(decision_id)
-        return local_reply.encode_reply(
-            why.reason, why.snapshot, decision_id, now, method, keep_alive=keep, receipt=receipt,
-            message=why.message,
+        return local_reply.encode_response(
+            describe(why, now), caller, decision_id, now, method, keep_alive=keep, receipt=receipt,
             token_header=self.token_header(why.snapshot, decision_id, "deny", now),
         )  # fmt: skip
 
