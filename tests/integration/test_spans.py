@@ -5,9 +5,9 @@ import signal
 
 import pytest
 
+from tests.audit.sinks.otlp.test_logs import attributes
+from tests.audit.sinks.otlp.test_traces import PARENT, TRACE, received_spans
 from tests.audit.sinks.parts import Receiver
-from tests.audit.sinks.test_otlp import attributes
-from tests.audit.sinks.test_otlp_traces import PARENT, TRACE, received_spans
 from tests.valkey import free_port
 
 PORT = free_port()

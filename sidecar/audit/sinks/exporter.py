@@ -34,6 +34,19 @@ class TooLargeError(RefusedError):
     """The receiver refuses the batch because it is too large."""
 
 
+class RejectedError(RefusedError):
+    """The receiver will never accept this batch. A batch of one record is left out.
+
+    Args:
+        why: The problem.
+        answer: The receiver's own explanation. It is only logged, because it may contain anything.
+    """
+
+    def __init__(self, why: str, answer: str = "") -> None:
+        super().__init__(why)
+        self.answer = answer
+
+
 class MissingRecordsError(SinkError):
     """The receiver lacks records before this batch, so the log has to be sent again.
 

@@ -4,12 +4,13 @@
 |---|---|
 | 2xx | acknowledged |
 | 413 | send fewer records at once |
-| 408, 425, 429, 5xx, none | try again later, after `Retry-After` if it is in seconds |
+| 408, 425, 429, 5xx, none | try again later, after `Retry-After` |
 | anything else | refused: the configuration has to change; retried nevertheless |
 
 Redirects are not followed, so that records go only to the configured address.
 """
 
+import email.utils
 import gzip
 import os
 from collections.abc import Callable, Mapping
@@ -140,10 +141,17 @@ def _check_status(status: int, headers: Mapping[str, str]) -> None:
     if status == TOO_LARGE:
         raise TooLargeError(answer)
     if status in _LATER or status >= 500:  # noqa: PLR2004
-        raise SinkError(answer, _retry_after_s(headers.get("Retry-After", "")))
+        raise SinkError(answer, _retry_after_s(headers))
     raise RefusedError(answer)
 
 
-def _retry_after_s(text: str) -> float:
-    """Return a Retry-After header in seconds; 0 if it is a date."""
-    return float(text) if text.isascii() and text.isdigit() and len(text) < 6 else 0.0  # noqa: PLR2004
+def _retry_after_s(headers: Mapping[str, str]) -> float:
+    """Return the header Retry-After in seconds, or 0. A date counts from the receiver's `Date`."""
+    text = headers.get("Retry-After", "")
+    if text.isascii() and text.isdigit():
+        return float(text)
+    try:
+        retry, now = map(email.utils.parsedate_to_datetime, (text, headers.get("Date", "")))
+        return max(0.0, (retry.replace(tzinfo=None) - now.replace(tzinfo=None)).total_seconds())
+    except (ValueError, OverflowError):
+        return 0.0

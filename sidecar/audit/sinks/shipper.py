@@ -9,6 +9,9 @@
   some records are therefore sent again. More frequent writes would compete with the journal for the
   disk.
 * If the cursor file is unusable, or ahead of the log, nothing is sent.
+* A batch that the receiver rejects is halved. A single rejected record is left out, and counts as a
+  failed attempt. A receiver that rejects all records therefore gets one after each pause, and a
+  required sink falls behind.
 * If the receiver says that it lacks earlier records, the log is sent again from its oldest record.
 """
 
@@ -17,18 +20,20 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar.audit.sinks import cursor, feed
+from sidecar.audit.sinks import cursor, feed, rejections
 from sidecar.audit.sinks.cursor import Cursor, CursorError
 from sidecar.audit.sinks.exporter import (
     Exporter,
     MissingRecordsError,
     RefusedError,
+    RejectedError,
     SinkError,
     Thread,
     TooLargeError,
 )
 from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch
 from sidecar.audit.sinks.lag import SinkLag
+from sidecar.audit.sinks.rejections import Rejected
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS
@@ -58,11 +63,11 @@ class LogShipper:
 
     Attributes:
         cursor: Position of the next record; None if the cursor cannot be used and nothing is sent.
-        records: Number of records that the receiver acknowledged in this process.
+        records: Number of records that the receiver accepted in this process.
         failures: Number of failed attempts.
         refused: Number of failed attempts that the receiver refused.
         dropped: Number of records that the receiver will never have: pruned before they were sent,
-            or discarded by the receiver.
+            or rejected by the receiver.
         problem: The current problem; empty if there is none.
         is_idle: Set while no record waits.
     """
@@ -96,6 +101,7 @@ class LogShipper:
         self._log_grew = asyncio.Event()
         self._is_ending = asyncio.Event()
         self._received = 0  # records that the receiver had when it asked for the log again
+        self._rejected: list[Rejected] = []  # not stored yet
         self._limit = BATCH_RECORDS
         self._pause_s = PAUSE_MIN_S
         self._stored: tuple[int, int] = (0, 0)  # seq, boot ns
@@ -172,13 +178,18 @@ class LogShipper:
             folder, size, limit = self._signed_size.folder, self._signed_size.size, self._limit
             batch = await self._thread(lambda: feed.read(folder, position, size, limit))
             position = self._report_pruned(batch)
-            if not await self._send(batch):
+            answer = await self._send(batch)
+            if answer is None:
                 self.cursor = position
                 return
             # Move the cursor before the next await. If the task is cancelled there, the batch is
             # not sent again.
             self.cursor = position = batch.after
-            self._on_acknowledged(batch)
+            self._lag.acknowledged(position.seq)
+            if isinstance(answer, RejectedError):
+                self._on_rejected(batch, answer)
+            else:
+                self._on_acknowledged(batch, answer)
             await self._store_cursor(position, is_complete=position.seq >= self._signed_size.size)
         except MissingRecordsError as error:
             position, self._received = cursor.start_of(self.log), error.received
@@ -198,25 +209,43 @@ class LogShipper:
         if self.problem:
             await self._pause(wait_s)
 
-    async def _send(self, batch: Batch) -> bool:
-        """Send a batch; return False if it was too large and the next one has to be smaller."""
+    async def _send(self, batch: Batch) -> int | RejectedError | None:
+        """Send a batch.
+
+        Returns:
+            How many records of an acknowledged batch the receiver discarded; or why it rejected
+            the only record; or None if the records have to be sent in smaller batches.
+        """
         count = len(batch.entries)
         if not count:  # the remaining records are not signed yet
-            return True
+            return 0
         try:
             async with asyncio.timeout(self._timeout_s):
-                dropped = await self._exporter.send(self.log, batch.entries)
+                return await self._exporter.send(self.log, batch.entries)
         except TimeoutError:
             raise SinkError(f"no answer within {self._timeout_s:g} s") from None
-        except TooLargeError:
-            if count == 1:
-                raise
-            self._limit = count // 2
-            return False
-        if dropped:
-            self.dropped += dropped
-            self._report(LOST, self.log, {"records": dropped, "from": batch.before.seq})
-        return True
+        except (TooLargeError, RejectedError) as error:
+            if count > 1:
+                self._limit = count // 2
+                return None
+            if isinstance(error, RejectedError):
+                return error
+            raise
+
+    def _on_rejected(self, batch: Batch, error: RejectedError) -> None:
+        self.refused += 1
+        self._count_dropped(batch, 1, why=str(error), answer=error.answer)
+        # The problem is not reported again. It ends with the next acknowledged batch.
+        self.failures += 1
+        self.problem = f"{error} to a record, which was left out"
+
+    def _count_dropped(self, batch: Batch, records: int, **fields: str) -> None:
+        first = batch.before.seq
+        self.dropped += records
+        self._rejected = rejections.add(
+            self._rejected, [Rejected(first, batch.after.seq - 1, records)]
+        )
+        self._report(LOST, self.log, {"records": records, "from": first, **fields})
 
     def _report_pruned(self, batch: Batch) -> Cursor:
         lost = min(batch.skipped, batch.before.seq - self._received)
@@ -231,9 +260,10 @@ class LogShipper:
         with suppress(OSError):  # the next acknowledged batch stores a cursor again
             await self._store_cursor(start, is_complete=True)
 
-    def _on_acknowledged(self, batch: Batch) -> None:
-        self.records += len(batch.entries)
-        self._lag.acknowledged(batch.after.seq)
+    def _on_acknowledged(self, batch: Batch, dropped: int) -> None:
+        self.records += max(0, len(batch.entries) - dropped)
+        if dropped:
+            self._count_dropped(batch, dropped)
         self._limit = min(2 * self._limit, BATCH_RECORDS)
         self._pause_s = PAUSE_MIN_S
         if self.problem:
@@ -264,6 +294,9 @@ class LogShipper:
             is_complete or boot - stored_ns >= STORE_PERIOD_MS * NS_PER_MS
         ):
             return
+        if rejected := self._rejected:  # first, so that no cursor says that the receiver has them
+            await self._thread(lambda: rejections.store(self._path, rejected))
+            self._rejected = []
         await self._thread(lambda: cursor.store(self._path, position))
         self._stored = (position.seq, boot)
 

@@ -208,6 +208,10 @@ class Pruner:
         detail = log_start.describe_prune(plan.boundary, boundaries[0].segment, plan.before_ms)
         if earlier := await _in_thread(lambda: self._earlier_keys(boundaries, plan.boundary)):
             detail[recorded_keys.EARLIER_KEYS_FIELD] = earlier
+        if (early := self._early) is not None:
+            first, last = boundaries[0].size, plan.boundary.size - 1
+            if rejected := await _in_thread(lambda: early.rejected_records(first, last)):
+                detail["rejected_by_sinks"] = rejected
         index = self._write_record({**detail, "cause": plan.cause})
         if index is not None:
             self._announced_start, self.cause = LogStart(plan.boundary, index), plan.cause

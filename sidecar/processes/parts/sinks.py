@@ -245,8 +245,8 @@ def _make_exporter(
             return OpaPost(settings, config.service, thread)
         case "otlp" | "otlp-traces":
             try:
-                from sidecar.audit.sinks.otlp import OtlpPost  # noqa: PLC0415
-                from sidecar.audit.sinks.otlp_traces import OtlpTracesPost  # noqa: PLC0415
+                from sidecar.audit.sinks.otlp.logs import OtlpPost  # noqa: PLC0415
+                from sidecar.audit.sinks.otlp.traces import OtlpTracesPost  # noqa: PLC0415
             except ModuleNotFoundError:
                 details = f"the extra `otlp` is not installed; run: {install_command('otlp')}"
                 raise StartError(f"sink {settings.name}: kind {settings.kind}: {details}") from None

@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.audit.sinks.exporter import Exporter, RefusedError, SinkError
 from sidecar.audit.sinks.opa import OpaPost
-from sidecar.audit.sinks.otlp import OtlpPost
+from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.redis_stream import RedisStream
 from sidecar.processes.parts.sinks import in_thread
 from tests.audit.journals import ORIGIN

@@ -39,7 +39,9 @@ async def test_a_batch_is_compressed_and_sent_with_the_token(
     [
         (408, None, SinkError, 0), (425, None, SinkError, 0), (429, "7", SinkError, 7),
         (500, None, SinkError, 0), (503, "120", SinkError, 120), (502, "soon", SinkError, 0),
-        (503, "Wed, 21 Oct 2026 07:28:00 GMT", SinkError, 0), (413, None, TooLargeError, 0),
+        (503, "Wed, 21 Oct 2026 07:28:30 GMT", SinkError, 30), (413, None, TooLargeError, 0),
+        (429, "Wed Oct 21 07:28:09 2026", SinkError, 9), (429, "604800", SinkError, 604800),
+        (503, "Tue, 20 Oct 2026 07:28:00 GMT", SinkError, 0),
         (400, "5", RefusedError, 0), (401, None, RefusedError, 0), (404, None, RefusedError, 0),
         (307, None, RefusedError, 0), (304, None, RefusedError, 0),
     ],
@@ -48,6 +50,7 @@ async def test_only_a_2xx_status_acknowledges_a_batch(
     receiver: Receiver, status: int, retry: str | None, kind: type[SinkError], wait_s: float
 ) -> None:
     headers = {"Location": receiver.url} | ({} if retry is None else {"Retry-After": retry})
+    headers["Date"] = "Wed, 21 Oct 2026 07:28:00 GMT"
     receiver.answers = [web.Response(status=status, headers=headers)]
     made = post(receiver)
     with pytest.raises(SinkError) as failed:

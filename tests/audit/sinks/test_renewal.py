@@ -7,7 +7,7 @@ import pytest
 from sidecar import credentials
 from sidecar.audit.sinks.exporter import RefusedError, SinkError
 from sidecar.audit.sinks.opa import OpaPost
-from sidecar.audit.sinks.otlp import OtlpPost
+from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.redis_stream import RedisStream
 from sidecar.processes.parts.sinks import in_thread
 from tests.audit.journals import ORIGIN

@@ -222,7 +222,7 @@ async def test_records_that_the_receiver_discarded_are_counted_and_not_sent_agai
     exporter.lose = 3
     rig = ShipperRig(folder, exporter, clock)
     await rig.run()
-    assert rig.shipper.dropped == 6
+    assert (rig.shipper.records, rig.shipper.dropped) == (5, 6)
     assert exporter.seqs == list(range(10))
     assert rig.events == [("lost", {"records": 3, "from": seq}) for seq in (0, 8)]
 

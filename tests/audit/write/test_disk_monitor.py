@@ -11,7 +11,7 @@ import pytest
 from sidecar import clock
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import verifier
-from sidecar.audit.sinks import cursor, feed
+from sidecar.audit.sinks import cursor, feed, rejections
 from sidecar.audit.write import disk_monitor, disk_usage, early_prune, holds
 from sidecar.audit.write.disk_usage import Level
 from sidecar.config.sections import Audit, Sink
@@ -123,6 +123,19 @@ async def test_confirmed_segments_are_pruned_before_the_warning_and_only_as_need
         assert rig.records("prune")[-1]["cause"] == rig.events("audit_pruned")[-1]["cause"]
         assert rig.records("prune")[-1]["cause"] == "budget"
         assert not rig.events("audit_room")
+
+
+async def test_the_prune_record_names_the_records_that_a_sink_rejected(tmp_path):
+    async with running(tmp_path) as rig:
+        await rig.fill(0.8)
+        rig.confirm(COPY)
+        [path] = (tmp_path / cursor.FOLDER / COPY.name).glob("*.json")
+        rejections.store(path, [rejections.Rejected(0, 0, 1), rejections.Rejected(9999, 9999, 1)])
+        await rig.settle()
+        assert rig.pruned
+        assert rig.records("prune")[0]["rejected_by_sinks"] == {
+            COPY.name: {"at_most": 1, "first": 0, "last": 0}
+        }
 
 
 @pytest.mark.parametrize(

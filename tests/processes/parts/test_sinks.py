@@ -244,7 +244,7 @@ async def test_without_sinks_no_checkpoint_is_read(tmp_path: Path) -> None:
 def test_a_missing_otlp_package_is_reported_at_start(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.delitem(sys.modules, "sidecar.audit.sinks.otlp", raising=False)
+    monkeypatch.delitem(sys.modules, "sidecar.audit.sinks.otlp.logs", raising=False)
     missing = "opentelemetry.proto.collector.logs.v1.logs_service_pb2"
     monkeypatch.setitem(sys.modules, missing, None)
     with pytest.raises(StartError, match=r"sink s: kind otlp: .*pip install opentelemetry-proto"):

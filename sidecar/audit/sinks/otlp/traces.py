@@ -26,11 +26,11 @@ from opentelemetry.proto.trace.v1 import trace_pb2
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
 from sidecar import __version__
-from sidecar.audit.sinks import otlp
-from sidecar.audit.sinks.ended_requests import EndedRequest, EndedRequests
 from sidecar.audit.sinks.exporter import Thread
 from sidecar.audit.sinks.feed import Entry
-from sidecar.audit.sinks.http_post import HttpPost
+from sidecar.audit.sinks.otlp import logs
+from sidecar.audit.sinks.otlp.ended_requests import EndedRequest, EndedRequests
+from sidecar.audit.sinks.otlp.export_post import ExportPost
 from sidecar.config import sections
 from sidecar.core.instant import NS_PER_MS, NS_PER_US
 from sidecar.core.log.record import AUTHZ_ANNOTATION, DecisionRecord
@@ -61,7 +61,7 @@ class OtlpTracesPost:
     def __init__(
         self, settings: sections.Sink, service: str, folders: Mapping[str, Path], thread: Thread
     ) -> None:
-        self._post = HttpPost(settings, otlp.CONTENT_TYPE, thread)
+        self._post = ExportPost(settings, thread)
         self._service = service
         self._requests = {log: EndedRequests(folder) for log, folder in folders.items()}
         self._thread = thread
@@ -71,7 +71,7 @@ class OtlpTracesPost:
         ended = await self._thread(lambda: list(self._requests[log].find(entries)))
         if not ended:
             return 0
-        answer = await self._post.send(lambda: encode(self._service, log, ended))
+        answer = await self._post.send(lambda: encode(self._service, log, ended), len(entries))
         return min(_count_dropped(answer), len(ended))
 
     async def close(self) -> None:
@@ -84,10 +84,10 @@ def encode(service: str, log: str, ended: Sequence[EndedRequest]) -> bytes:
     export = ExportTraceServiceRequest()
     resource_spans = export.resource_spans.add()
     resource_spans.resource.attributes.extend(
-        otlp.resource_attributes(service, ended[0].last.inst, log)
+        logs.resource_attributes(service, ended[0].last.inst, log)
     )
     scope_spans = resource_spans.scope_spans.add()
-    scope_spans.scope.name, scope_spans.scope.version = otlp.SCOPE, __version__
+    scope_spans.scope.name, scope_spans.scope.version = logs.SCOPE, __version__
     scope_spans.spans.extend(_span(log, request) for request in ended)
     body: bytes = export.SerializeToString()
     return body

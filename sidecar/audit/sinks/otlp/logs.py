@@ -29,10 +29,9 @@ from opentelemetry.proto.logs.v1.logs_pb2 import (
 from sidecar import __version__
 from sidecar.audit.sinks.exporter import Thread
 from sidecar.audit.sinks.feed import Entry
-from sidecar.audit.sinks.http_post import HttpPost
+from sidecar.audit.sinks.otlp.export_post import ExportPost
 from sidecar.config import sections
 
-CONTENT_TYPE = "application/x-protobuf"
 SCOPE = "epochgate.audit"
 NS_PER_MS = 1_000_000
 # fields that become attributes
@@ -50,12 +49,12 @@ class OtlpPost:
     """
 
     def __init__(self, settings: sections.Sink, service: str, thread: Thread) -> None:
-        self._post = HttpPost(settings, CONTENT_TYPE, thread)
+        self._post = ExportPost(settings, thread)
         self._service = service
 
     async def send(self, log: str, entries: Sequence[Entry]) -> int:
         """Send records; see `Exporter.send`."""
-        answer = await self._post.send(lambda: encode(self._service, log, entries))
+        answer = await self._post.send(lambda: encode(self._service, log, entries), len(entries))
         return min(_count_dropped(answer), len(entries))
 
     async def close(self) -> None:

@@ -9,9 +9,9 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import (
     ExportLogsServiceResponse,
 )
 
-from sidecar.audit.sinks import otlp
 from sidecar.audit.sinks.feed import Entry
-from sidecar.audit.sinks.otlp import OtlpPost
+from sidecar.audit.sinks.otlp import logs
+from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.processes.parts.sinks import in_thread
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import Receiver, entries, settings
@@ -58,7 +58,7 @@ async def test_a_record_is_a_log_record_with_the_exact_line(
 
 
 def test_a_denial_is_a_warning_with_its_reason(folder: Path) -> None:
-    raw = otlp.encode("chat", ORIGIN, entries(folder, 1))
+    raw = logs.encode("chat", ORIGIN, entries(folder, 1))
     [record] = ExportLogsServiceRequest.FromString(raw).resource_logs[0].scope_logs[0].log_records
     assert (record.severity_text, record.severity_number) == ("WARN", 13)
     assert attributes(record)["epochgate.reason"] == "EG905"
@@ -92,6 +92,6 @@ def test_an_invalid_trace_id_is_left_out(text: str | None) -> None:
     line = (
         b'{"type":"decision","trace_id":' + (f'"{text}"' if text is not None else "null").encode()
     )
-    raw = otlp.encode("chat", ORIGIN, [Entry(0, 0, line + b"}")])
+    raw = logs.encode("chat", ORIGIN, [Entry(0, 0, line + b"}")])
     [record] = ExportLogsServiceRequest.FromString(raw).resource_logs[0].scope_logs[0].log_records
     assert record.trace_id == b""

@@ -10,17 +10,17 @@ from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
 )
 from opentelemetry.proto.trace.v1.trace_pb2 import Span, Status
 
-from sidecar.audit.sinks import ended_requests
 from sidecar.audit.sinks.exporter import SinkError
-from sidecar.audit.sinks.otlp_traces import OtlpTracesPost
+from sidecar.audit.sinks.otlp import ended_requests
+from sidecar.audit.sinks.otlp.traces import OtlpTracesPost
 from sidecar.core.decision.gate import Denial, Gate
 from sidecar.core.reason import Reason
 from sidecar.processes.parts.sinks import in_thread
 from tests import builders
 from tests.audit import journals
 from tests.audit.journals import HEAD, ORIGIN
+from tests.audit.sinks.otlp.test_logs import attributes
 from tests.audit.sinks.parts import entries, settings
-from tests.audit.sinks.test_otlp import attributes
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 SNAPSHOT = journals.make_snapshot()

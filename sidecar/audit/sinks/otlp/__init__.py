@@ -1,0 +1,1 @@
+"""The sinks that send OpenTelemetry logs and spans. They need the extra `otlp`."""
