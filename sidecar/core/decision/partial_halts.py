@@ -9,7 +9,7 @@ Rules:
   request can't be determined, a halt of any model or tenant applies to it.
 * Model and tenant are read from the headers that the signed route table names, and compared byte
   for byte. If the policy reads the model from the body, a halt applies if header or body name its
-  model.
+  model. The model of a WebSocket can't be determined.
 * An epoch may be limited to some tenants, and the budgets of its policy to some tenants and models.
   Other requests are denied, as are those whose tenant or model can't be determined. If epoch and
   policy both list tenants, a request must match both lists.
@@ -29,8 +29,8 @@ from sidecar.core.objects.halt import OrderSet, Scope
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import (
     RequestHead,
+    certain_model,
     has_no_model,
-    model_of,
     single_value,
     unknown_model_reason,
 )
@@ -67,7 +67,7 @@ class PartialHalts:
         if route in self.routes:
             return Reason.HALT_SCOPED
         if self.models or self.served_models is not None:
-            model = model_of(head, table.model_header) or None
+            model = certain_model(head, table.model_header) or None
             served = self.served_models
             if served is not None and model is None and has_no_model(head, table.model_header):
                 served = None
@@ -93,7 +93,7 @@ class PartialHalts:
     def explain(self, table: RouteTable, head: RequestHead) -> str:
         """Return a message for the client of a denied request, or an empty string."""
         if self.models or self.served_models is not None:
-            model = model_of(head, table.model_header)
+            model = certain_model(head, table.model_header)
             if not model and not has_no_model(head, table.model_header):
                 why = unknown_model_reason(head, table.model_header)
                 return f"the model can't be determined: {why}"

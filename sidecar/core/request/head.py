@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from sidecar.core.request.parent_decision import UNCHECKED, ParentClaim
 
 Header = tuple[bytes, bytes]  # name in lower case, value without surrounding white space
+WEBSOCKET_LINE: Header = (b"upgrade", b"websocket")
 
 
 @dataclass(slots=True)  # not frozen: that triples the cost of making one per request
@@ -32,6 +33,8 @@ class RequestHead:
             "the model can't be determined: ". Empty if the body was not read or names a model.
         annotations: What the configuration adds to the record of the decision, as (name, value).
         raw: The received bytes, until the request is decided; empty if unknown.
+        is_websocket: Whether the request is a WebSocket handshake that this sidecar would carry.
+            Its messages are not read, and each of them can name any model.
     """
 
     method: bytes
@@ -45,6 +48,7 @@ class RequestHead:
     model_problem: str = ""
     annotations: tuple[tuple[str, str], ...] = ()
     raw: bytes = b""
+    is_websocket: bool = False
 
 
 def single_value(headers: tuple[Header, ...], name: bytes) -> bytes | None:
@@ -78,6 +82,11 @@ def model_of(head: RequestHead, name: bytes | None) -> bytes:
     return b"" if in_header or (name is not None and _has_header(head.headers, name)) else in_body
 
 
+def certain_model(head: RequestHead, name: bytes | None) -> bytes:
+    """Return the model that halts and budgets rely on: as `model_of`, but none for a WebSocket."""
+    return b"" if head.is_websocket else model_of(head, name)
+
+
 def has_model_conflict(head: RequestHead, name: bytes | None) -> bool:
     """Return whether header and body name different models."""
     if not head.model or name is None:
@@ -88,7 +97,7 @@ def has_model_conflict(head: RequestHead, name: bytes | None) -> bool:
 
 def has_no_model(head: RequestHead, name: bytes | None) -> bool:
     """Return whether a request certainly names no model: it has neither a body nor the header."""
-    if head.has_body or head.model is not None:
+    if head.has_body or head.model is not None or head.is_websocket:
         return False
     return name is None or not _has_header(head.headers, name)
 
@@ -97,9 +106,11 @@ def unknown_model_reason(head: RequestHead, name: bytes | None) -> str:
     """Return why the model of a request cannot be determined, for the client.
 
     Args:
-        head: A request head for which `model_of` returns an empty name.
+        head: A request head for which `certain_model` returns an empty name.
         name: Header that names the model, or None.
     """
+    if head.is_websocket:
+        return "each message of a WebSocket can name another model"
     if name is not None and _has_header(head.headers, name):
         if single_value(head.headers, name) is None:
             return f"the header {name.decode()} occurs twice, or its value is not a single name"

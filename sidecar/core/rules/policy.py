@@ -8,6 +8,8 @@ How a rule matches:
   matches, every header condition holds, and every expression among its conditions is true.
 * A permit rule requires the header exactly once and exactly as written. A deny rule matches every
   spelling that an upstream may read as that header with that value (`header_condition.py`).
+* A permit rule matches a WebSocket handshake only if it requires the header `upgrade: websocket`.
+  No rule sees the messages that follow, so a rule that was written for requests opens no tunnel.
 * A request that a permit rule matches must also pass all validations: those of the policy first,
   then those of the rule.
 * Expressions are evaluated in the order of the policy. If one fails, the request is denied at once,
@@ -80,6 +82,7 @@ __all__ = [
 
 MEDIA_TYPE = "application/vnd.epochgate.policy.v1+json"
 MAX_BYTES = 1024 * 1024
+NO_WEBSOCKET_RULE = "a WebSocket needs a permit rule that requires the header upgrade: websocket"
 
 
 @dataclass(slots=True)
@@ -87,7 +90,8 @@ class PolicyVerdict:
     """What a policy with expressions decides about one request.
 
     Attributes:
-        reason: Reason for the denial: POLICY_DENY, POLICY_INVALID if an expression failed, or
+        reason: Reason for the denial: POLICY_DENY, POLICY_INVALID if an expression failed,
+            UPGRADE_UNSUPPORTED for a WebSocket whose path is permitted only for requests, or
             INTERNAL_ERROR for a defect of the sidecar. None if the request is permitted.
         rule: The rule that decided, or the rule whose expression failed.
         clause: The condition or validation that denied the request or failed.
@@ -177,7 +181,7 @@ class Policy:
     def match(self, head: RequestHead) -> Rule | None:
         """Return the first rule that matches, or None if the request is denied.
 
-        Only for policies without expressions.
+        Only for policies without expressions, and not for WebSocket handshakes.
         """
         lines: ReceivedLines | None = None
         for index in self._paths.candidates(head.path):
@@ -214,12 +218,15 @@ class Policy:
         `verdict` is updated before each expression is evaluated, so that it names the right rule
         and clause if the expression raises an error.
         """
-        head = context.head
+        head, has_skipped = context.head, False
         for index in self._paths.candidates(head.path):
             rule = self.rules[index]
             if rule.methods and head.method not in rule.methods:
                 continue
             if rule.headers and not headers_hold(rule, context.lines):
+                continue
+            if head.is_websocket and rule.skips_websocket:
+                has_skipped = True
                 continue
             verdict.rule = rule
             if rule.conditions and _first_unmet(rule.conditions, context, verdict) is not None:
@@ -233,6 +240,9 @@ class Policy:
             verdict.message = unmet.denial_message(context)
             return Reason.POLICY_DENY
         verdict.rule = verdict.clause = None
+        if has_skipped:
+            verdict.message = NO_WEBSOCKET_RULE
+            return Reason.UPGRADE_UNSUPPORTED
         return Reason.POLICY_DENY
 
 

@@ -1,5 +1,6 @@
 """One compiled rule of a policy."""
 
+from sidecar.core.request.head import WEBSOCKET_LINE
 from sidecar.core.rules import clauses
 from sidecar.core.rules.clauses import Clause, Getters
 from sidecar.core.rules.header_condition import HeaderCondition, ReceivedLines
@@ -15,10 +16,12 @@ class Rule:
         conditions: Expressions that must be true for the rule to match.
         validations: Expressions that must be true for a request that the rule permits; those of the
             policy come first.
+        skips_websocket: Whether the rule permits, but not WebSocket handshakes.
     """
 
     __slots__ = (
-        "conditions", "drain_ms", "headers", "methods", "name", "permits", "validations",
+        "conditions", "drain_ms", "headers", "methods", "name", "permits", "skips_websocket",
+        "validations",
     )  # fmt: skip
 
     def __init__(
@@ -26,6 +29,7 @@ class Rule:
     ) -> None:
         self.name = body.name
         self.permits = body.action == "permit"
+        self.skips_websocket = self.permits and not names_websocket(body)
         self.drain_ms = body.in_flight.drain_ms if isinstance(body.in_flight, DrainBody) else 0
         self.methods = frozenset(method.encode() for method in body.methods)
         self.headers = tuple(
@@ -36,6 +40,11 @@ class Rule:
         self.validations = policy_validations + clauses.compile_validations(
             body.validations, getters
         )
+
+
+def names_websocket(body: RuleBody) -> bool:
+    """Return whether a rule has the header condition with which it can permit a WebSocket."""
+    return any((one.name.encode(), one.value.encode()) == WEBSOCKET_LINE for one in body.headers)
 
 
 def headers_hold(rule: Rule, lines: ReceivedLines) -> bool:
