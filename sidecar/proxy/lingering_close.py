@@ -25,6 +25,7 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.proxy import mirror
 from sidecar.proxy.connection_limit import Admission
 from sidecar.proxy.context import Outcome, ProxyContext
+from sidecar.proxy.error_forms.caller import caller_of_refused
 from sidecar.proxy.http1 import request_mark
 from sidecar.proxy.http1.request_parser import ParsedRequest
 from sidecar.proxy.min_data_rate import MinDataRate
@@ -157,7 +158,10 @@ class LingeringClose(asyncio.Protocol):
         denial = Denial(reason, context.gate.snapshot)
         head = request_mark.refused_head(received, mirror.MARK if context.inbound.is_mirror else ())
         decision_id = context.recorder.record_decision(denial, head, None, now)
-        reply = context.encode_local_reply(denial, decision_id, now, None, keep=False)
+        caller = caller_of_refused(received)
+        reply = context.encode_local_reply(
+            denial, decision_id, now, None, keep=False, caller=caller
+        )
         self._transport.write(reply)
         outcome: Outcome = "mirrored" if context.inbound.is_mirror else "deny"
         context.observer.on_request_end(outcome, reason, reason.status, 0, 0, 0)
