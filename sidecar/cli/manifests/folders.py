@@ -10,6 +10,7 @@ from sidecar.config.problem import Problem
 from sidecar.config.yaml_document import Scalar, Table
 
 _SUFFIXES = (".yaml", ".yml")
+_GROUP = "epochgate.io/"
 _SKIPPED_FOLDER = "invalid"  # contains examples of mistakes
 _APPLE_DOUBLE = "._"  # macOS puts such a file beside each file in archives and on shared disks
 
@@ -56,4 +57,4 @@ def _may_be(file: Path, kinds: Sequence[str]) -> bool:
     if kind in file_kind.BY_NAME:
         return kind in kinds
     version = root.items.get("apiVersion") if isinstance(root, Table) else None
-    return isinstance(version, Scalar) and version.text == manifest.API_VERSION
+    return isinstance(version, Scalar) and (version.text or "").startswith(_GROUP)

@@ -30,7 +30,7 @@ from sidecar.core.rules.policy_body import (
     RuleBody,
 )
 from sidecar.explain.policy import effect
-from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of
+from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of, drain_ms
 from sidecar.explain.policy.overlap import OverlapIndex, RulePairs
 from sidecar.explain.policy.wording import difference_to_text, to_text
 
@@ -91,7 +91,7 @@ def _rules(old: Sequence[RuleBody], new: Sequence[RuleBody]) -> Iterator[Change]
     permits = _Permits(enumerate(old))
     for index, rule in enumerate(old):
         if rule.name not in new_rules:
-            adding = effect.of_adding(rule, is_contested=permits.contest(rule, index))
+            adding = permits.of_adding(rule, index)
             yield Change(f"rule {rule.name}", "removed", to_text(rule), "", effect.inverse(adding))
     kept = [rule.name for rule in old if rule.name in new_rules]
     permits = _Permits(
@@ -104,7 +104,7 @@ def _rules(old: Sequence[RuleBody], new: Sequence[RuleBody]) -> Iterator[Change]
     permits = _Permits(enumerate(new))
     for index, rule in enumerate(new):
         if rule.name not in old_rules:
-            adding = effect.of_adding(rule, is_contested=permits.contest(rule, index))
+            adding = permits.of_adding(rule, index)
             yield Change(f"rule {rule.name}", "added", "", to_text(rule), adding)
 
 
@@ -112,23 +112,41 @@ class _Permits:
     """The permit rules of a list, by position. They are indexed when they are first needed."""
 
     def __init__(self, rules: Iterable[tuple[int, RuleBody]]) -> None:
-        self._rules = rules
+        self._rules = [(at, rule) for at, rule in rules if rule.action == "permit"]
+        self._longest_ms = max((drain_ms(rule.in_flight) for _, rule in self._rules), default=0)
 
     @cached_property
     def _index(self) -> OverlapIndex:
-        return OverlapIndex((at, rule) for at, rule in self._rules if rule.action == "permit")
+        return OverlapIndex(self._rules)
+
+    @cached_property
+    def _draining(self) -> OverlapIndex:
+        return OverlapIndex((at, rule) for at, rule in self._rules if drain_ms(rule.in_flight))
 
     def contest(self, rule: RuleBody, position: int) -> bool:
         """Return whether a permit rule after this position can overlap with a rule."""
         return self._index.last_position(rule) > position
 
+    def can_drain_longer(self, rule: RuleBody, position: int) -> bool:
+        """Return whether a later rule can let the requests of a permit rule run for longer."""
+        is_shorter = rule.action == "permit" and drain_ms(rule.in_flight) < self._longest_ms
+        return is_shorter and self._draining.last_position(rule) > position
+
+    def of_adding(self, rule: RuleBody, position: int) -> Effect:
+        """Return the effect of adding a rule at a position."""
+        if self.can_drain_longer(rule, position):
+            return EITHER
+        return effect.of_adding(rule, is_contested=self.contest(rule, position))
+
 
 def _rule(old: RuleBody, new: RuleBody, permits: _Permits, position: int) -> Iterator[Change]:
     was_contested, is_contested = permits.contest(old, position), permits.contest(new, position)
     effects: dict[str, _EffectOf] = dict(_OF_RULE)
+    can_drain_longer = any(permits.can_drain_longer(rule, position) for rule in (old, new))
     for field in effect.MATCHING:
         matching = effect.of_matching(field, old, new, is_contested=was_contested or is_contested)
-        effects[field] = partial(_always, matching)
+        is_open = can_drain_longer and matching is not NONE
+        effects[field] = partial(_always, EITHER if is_open else matching)
     changes = _fields(f"rule {old.name}: ", old, new, effects)
     if old.action == new.action:
         yield from changes
@@ -172,6 +190,10 @@ def _moved(
             return
         if swapping is not NONE:
             orders = f"{one} before {two}", f"{two} before {one}"
+            before_ms, after_ms = drain_ms(rules[one].in_flight), drain_ms(rules[two].in_flight)
+            if before_ms != after_ms and rules[one].action == rules[two].action:
+                outlive = f"running requests may outlive the lease by {after_ms} ms"
+                orders = orders[0], f"{orders[1]}: {outlive}, not {before_ms} ms"
             changes.append(Change("order", "moved", *orders, swapping))
     yield from changes
     if harmless := len(pairs) - len(changes):

@@ -7,6 +7,8 @@ Rules:
 * A permit rule with conditions or validations can also deny a request: a condition can fail, and a
   validation can be false. Such a rule can deny a request that a later rule would permit.
 * A deny rule has no effect on requests that no later rule permits, because they are denied anyway.
+* The first matching rule also says how long a running request may outlive the lease. A change that
+  hands requests to a rule with a longer `inFlight` loosens.
 """
 
 from collections.abc import Iterable
@@ -58,6 +60,8 @@ def of_order(first: RuleBody, second: RuleBody, pairs: RulePairs) -> Effect:
         swapping = LOOSENS if first.action == "deny" else TIGHTENS
     elif first.action == "permit" and (_can_deny(first) or _can_deny(second)):
         swapping = EITHER
+    elif first.action == "permit" and first.in_flight != second.in_flight:
+        swapping = of_in_flight(first.in_flight, second.in_flight)
     else:
         return NONE
     return swapping if pairs.can_overlap(first, second) else NONE
@@ -90,7 +94,7 @@ def of_validations(
 
 def of_in_flight(old: DrainBody | str, new: DrainBody | str) -> Effect:
     """Return the effect of changing how long running requests may continue."""
-    return of_most(_drain_ms(old), _drain_ms(new))
+    return of_most(drain_ms(old), drain_ms(new))
 
 
 def of_most(old: float, new: float) -> Effect:
@@ -152,5 +156,6 @@ def _can_deny(rule: RuleBody) -> bool:
     return bool(or_empty(rule.conditions) or or_empty(rule.validations))
 
 
-def _drain_ms(in_flight: DrainBody | str) -> int:
+def drain_ms(in_flight: DrainBody | str) -> int:
+    """Return how long running requests may outlive the lease."""
     return in_flight.drain_ms if isinstance(in_flight, DrainBody) else 0
