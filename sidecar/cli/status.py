@@ -17,6 +17,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError, print_json, table
 from sidecar.cli.output.next_command import CONTEXT_DOMAIN
 from sidecar.core import expiry
+from sidecar.core.reason import BY_CODE
 
 DEFAULT_URL = "http://127.0.0.1:17011"
 STATE = bounded_read.Limit(  # an authority sends about 400 bytes for each instance
@@ -185,10 +186,7 @@ def fetch_state(url: str) -> dict[str, Any]:
 
 def _sidecar_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
     yield "state", f"{value['state']} (mirror)" if value.get("mirror") else value["state"]
-    if value.get("reason"):
-        yield "reason", f"{value['reason']} {value.get('title') or ''}".strip()
-    if value.get("causes"):
-        yield "causes", " ".join(value["causes"])
+    yield from _reason_rows(value)
     yield from ((f"authz {name}", where) for name, where in (value.get("authz") or {}).items())
     lease = value.get("lease") or {}
     yield "lease left", f"{lease['left_ms']} ms" if lease else None
@@ -213,6 +211,15 @@ def _sidecar_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
     for name, promise in (value.get("guarantee") or {}).items():
         if name.endswith("_max"):
             yield name, promise
+
+
+def _reason_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
+    if (cause := BY_CODE.get(value.get("cause") or "")) and cause.code != value["reason"]:
+        yield "cause", f"{cause.code} {cause.title}"
+    if value.get("reason"):
+        yield "reason", f"{value['reason']} {value.get('title') or ''}".strip()
+    if value.get("causes"):
+        yield "causes", " ".join(value["causes"])
 
 
 def _validation_rows(validations: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, object]]:

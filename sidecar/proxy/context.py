@@ -1,12 +1,14 @@
 """State and settings that all connections share, and the interfaces that exchanges use."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Literal, Protocol
 
 from sidecar.clock import Clock
 from sidecar.config.sections import Address as Destination
 from sidecar.config.sections import Limits, Timeouts
+from sidecar.core.canonical import Json
+from sidecar.core.decision import problem_records
 from sidecar.core.decision.gate import (
     Decision,
     Denial,
@@ -17,9 +19,10 @@ from sidecar.core.decision.gate import (
     decide,
     deny_unrouted,
 )
+from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.instant import Now
-from sidecar.core.log.record import OutcomeKind
+from sidecar.core.log.record import OutcomeKind, StateType
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import UNCHECKED, DecisionTokens, Verdict
@@ -86,6 +89,10 @@ class Recorder(Protocol):
         """Record the outcome of a permit. Each permit has exactly one."""
         ...
 
+    def record_state_change(self, type: StateType, detail: Mapping[str, Json], now: Now) -> bool:  # noqa: A002
+        """Write a record that is neither a decision nor an outcome."""
+        ...
+
 
 class Observer(Protocol):
     """Counts events. Its methods are called for each request: they must not wait or raise."""
@@ -118,6 +125,11 @@ class Observer(Protocol):
 
     def on_stream_cut(self, reason: Reason) -> None:
         """Count a running exchange that was cut."""
+
+    def on_upstream_failure(
+        self, reason: Reason, problem: Problem, decision_id: str | None, now: Now
+    ) -> None:
+        """Log how an upstream has failed."""
 
     def on_malformed_request(self, reason: Reason) -> None:
         """Count a malformed request, or a client that exceeded a limit."""
@@ -294,6 +306,17 @@ class ProxyContext:
             describe(why, now), caller, decision_id, now, method, keep_alive=keep, receipt=receipt,
             token_header=self.token_header(why.snapshot, decision_id, "deny", now),
         )  # fmt: skip
+
+    def report_failure(
+        self, why: Denial, decision_id: str | None, now: Now, *, is_permit: bool
+    ) -> None:
+        """Log how an upstream has failed. Record it too, unless the record of a denial says it."""
+        if why.problem is None or not why.problem.address:
+            return
+        self.observer.on_upstream_failure(why.reason, why.problem, decision_id, now)
+        if is_permit and decision_id is not None:
+            detail = problem_records.detail(decision_id, why, now)
+            self.recorder.record_state_change(problem_records.TYPE, detail, now)
 
     def token_header(
         self, snapshot: Snapshot, decision_id: str | None, verdict: Verdict, now: Now

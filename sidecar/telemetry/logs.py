@@ -50,6 +50,7 @@ WITNESS = "witness"
 CONFLICT = "conflict"
 TRUST = "trust_adopted"
 LATE_WRITE = "late_write"
+UPSTREAM_FAILED = "upstream_failed"
 INTERNAL_ERROR = "internal_error"
 AUDIT_ROOM = "audit_room"
 AUDIT_PRUNED = "audit_pruned"
@@ -95,7 +96,8 @@ EVENTS: Mapping[str, Event] = {
     LISTENING: Event(_INFO, "The process accepts requests."),
     GATE_STATE: Event(
         ("info", "warning"),
-        "The gate changed its state, or there is a new reason or cause for the state. `causes` "
+        "The gate changed its state, or there is a new reason or cause for the state. `cause` "
+        "says why the gate is closed, and `retryable` whether waiting can help. `causes` "
         "lists the reason codes of problems with peers.",
     ),
     EPOCH: Event(_INFO, "The sidecar uses a new epoch."),
@@ -157,6 +159,12 @@ EVENTS: Mapping[str, Event] = {
         _ERROR,
         "The process was paused and sent a request after the lease had expired. The sidecar "
         "aborted the request.",
+    ),
+    UPSTREAM_FAILED: Event(
+        _WARNING,
+        "The upstream at `address` could not be reached, sent a response that the sidecar refuses, "
+        "or took too long. `problem` says what was wrong. Each process writes at most one such "
+        "line a second; `not_logged` counts the failures since the line before.",
     ),
     INTERNAL_ERROR: Event(_ERROR, "A bug in Epochgate made a request fail."),
     AUDIT_ROOM: Event(

@@ -3,13 +3,16 @@
 * All metrics and most log lines start here, because every part of the sidecar reports to this
   class.
 * There is one log line for each change of the gate's state or of a peer, and none for a request.
+  Failures of the upstream get at most one line a second.
 * The methods neither wait nor raise, so telemetry can't stop a request or let one pass.
 """
 
 from collections.abc import Mapping, Sequence
 
 from sidecar.clock import Clock
+from sidecar.core.decision.explanation import cause_of, explain_closed_gate
 from sidecar.core.decision.gate import closed_reason
+from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
 from sidecar.core.follower.delivery.report_writer import DENIED
 from sidecar.core.follower.events import (
@@ -33,6 +36,7 @@ EMPTY = "empty"
 NO_FINDINGS: Mapping[PeerId, Sequence[str]] = {}
 _MS_PER_S = 1000
 _NS_PER_MS = 1_000_000
+UPSTREAM_LINE_NS = 1000 * _NS_PER_MS  # shortest time between two lines about failed upstreams
 _NOT_FORWARDED = frozenset({"deny", "abort", "mirrored"})
 _QUIET = (State.RUNNING, State.STARTING, State.DRAINING)  # states that need no attention
 
@@ -50,8 +54,9 @@ class Observer:
     """
 
     __slots__ = (
-        "_causes", "_clock", "_failing_peers", "_log", "_metrics", "_peers", "_problems", "_seen",
-        "_served", "_snapshot", "_warned_policy", "_ways", "diagnosis",
+        "_causes", "_clock", "_failing_peers", "_log", "_metrics", "_next_upstream_line",
+        "_peers", "_problems", "_seen", "_served", "_snapshot", "_unlogged_failures",
+        "_warned_policy", "_ways", "diagnosis",
     )  # fmt: skip
 
     def __init__(self, metrics: Metrics, log: Log, clock: Clock) -> None:
@@ -60,6 +65,8 @@ class Observer:
         self._seen: tuple[State, Reason | None] = (State.STARTING, Reason.STARTING)
         self._causes: set[Reason] = set()  # those that were logged since `_seen` changed
         self._served = False
+        self._next_upstream_line = 0  # boot time
+        self._unlogged_failures = 0
         self._warned_policy = ""
         self._peers: dict[str, dict[str, object]] = {}
         self._problems: dict[str, PeerProblem] = {}  # by peer: the latest one
@@ -124,6 +131,19 @@ class Observer:
         """Count a malformed request, or a client that exceeded a limit."""
         self._metrics.refusals.add(reason.code)
 
+    def on_upstream_failure(
+        self, reason: Reason, problem: Problem, decision_id: str | None, now: Now
+    ) -> None:
+        """Log how an upstream has failed, unless such a line was written in the last second."""
+        if now.boot < self._next_upstream_line:
+            self._unlogged_failures += 1
+            return
+        self._log.warning(
+            logs.UPSTREAM_FAILED, reason=reason.code, title=reason.title, address=problem.address,
+            problem=problem.detail, decision_id=decision_id, not_logged=self._unlogged_failures,
+        )  # fmt: skip
+        self._next_upstream_line, self._unlogged_failures = now.boot + UPSTREAM_LINE_NS, 0
+
     # --- the follower ---
 
     def on_snapshot(self, snapshot: Snapshot, now: Now) -> None:
@@ -132,12 +152,15 @@ class Observer:
         self._snapshot = self._metrics.snapshot = snapshot
         state, reason = snapshot.state(now), closed_reason(snapshot, now)
         self._served = self._served or state is State.RUNNING
+        causes = set(snapshot.faults)
+        if reason is not None and (cause := cause_of(reason, snapshot, now)) is not reason:
+            causes.add(cause)
         if (state, reason) != self._seen:
-            self._causes = set(snapshot.faults)
+            self._causes = causes
             self._report_state(state, reason, snapshot, now)
-        elif state is State.CONTAINED and not self._causes.issuperset(snapshot.faults):
+        elif state is State.CONTAINED and not self._causes.issuperset(causes):
             # The gate often closes before a round has found the cause, such as an expired epoch.
-            self._causes.update(snapshot.faults)
+            self._causes.update(causes)
             self._report_state(state, reason, snapshot, now)
         if snapshot.orders is not before.orders:
             self._report_orders(before, snapshot)
@@ -171,13 +194,16 @@ class Observer:
         self._seen = (state, reason)
         if state is not old:
             self._metrics.gate_state_changes.add(old.value, state.value)
-        lease = snapshot.lease
+        lease, told = snapshot.lease, explain_closed_gate(snapshot, now)
         write = self._log.info if state in _QUIET else self._log.warning
         write(
             logs.GATE_STATE,
             **{"from": old.value, "to": state.value},
             reason=reason.code if reason else None,
             title=reason.title if reason else None,
+            cause=told.cause.code if told else None,
+            why=told.summary if told else None,
+            retryable=told.retryable if told else None,
             causes=[fault.code for fault in snapshot.faults],
             epoch=snapshot.epoch.seq if snapshot.epoch else None,
             lease_ms=(lease.deadline - now.boot) // _NS_PER_MS if lease else None,

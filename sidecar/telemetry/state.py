@@ -5,7 +5,7 @@ the status port can read it.
 """
 
 from sidecar.core import demands
-from sidecar.core.decision.gate import closed_reason
+from sidecar.core.decision.explanation import explain_closed_gate
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.decision.validations import validate
 from sidecar.core.instant import NS_PER_MS, Now
@@ -24,12 +24,15 @@ def describe(snapshot: Snapshot, now: Now) -> dict[str, object]:
         `stops` tells whether a halt stops all requests of this sidecar, only matching ones, or
         nothing, because its scope is elsewhere.
     """
-    reason = closed_reason(snapshot, now)
+    told = explain_closed_gate(snapshot, now)
+    reason = told.reason if told else None
     epoch = snapshot.epoch
     return {
         "state": snapshot.state(now).value,
         "reason": reason.code if reason else None,
         "title": reason.title if reason else None,
+        "cause": told.cause.code if told else None,
+        "retryable": told.retryable if told else None,
         "causes": [fault.code for fault in snapshot.faults],
         "lease": _lease(snapshot.lease, now),
         "epoch": None

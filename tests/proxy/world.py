@@ -100,6 +100,7 @@ class MemoryRecorder:
     outcomes: list[Ended] = field(default_factory=list)
     before: Callable[[], None] = lambda: None
     receipts: dict[str, bytes] = field(default_factory=dict)
+    changes: list[tuple[str, dict]] = field(default_factory=list)
     awaited: list[Callable[[], None]] = field(default_factory=list)
 
     def record_decision(
@@ -131,6 +132,10 @@ class MemoryRecorder:
         assert dur_ns >= 0
         self.outcomes.append(Ended(decision_id, kind, reason, sent, status))
 
+    def record_state_change(self, type, detail, now) -> bool:  # noqa: A002
+        self.changes.append((type, detail))
+        return True
+
     @property
     def permitted(self) -> list[str]:
         return [
@@ -156,6 +161,7 @@ class MemoryObserver:
     cuts: list[Reason] = field(default_factory=list)
     malformed_requests: list[Reason] = field(default_factory=list)
     observed: list[Reason] = field(default_factory=list)
+    upstream_failures: list[tuple] = field(default_factory=list)
 
     def on_request_end(
         self,
@@ -172,6 +178,9 @@ class MemoryObserver:
         self.ends.append((outcome, reason, status))
         if observed is not None:
             self.observed.append(observed)
+
+    def on_upstream_failure(self, reason, problem, decision_id, now) -> None:
+        self.upstream_failures.append((reason, problem, decision_id))
 
     def on_stream_cut(self, reason: Reason) -> None:
         self.cuts.append(reason)

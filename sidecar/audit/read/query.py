@@ -21,6 +21,7 @@ from sidecar.audit.format import counted_denials, log_start, segments
 from sidecar.audit.read import journal_set, lookup, tail
 from sidecar.audit.read.request_rate import RequestRate
 from sidecar.core import canonical
+from sidecar.core.decision import problem_records
 from sidecar.core.log import record
 from sidecar.core.log.record import (
     MODEL_ANNOTATION,
@@ -134,6 +135,8 @@ class RecordFilter:
             wants_denials = fields.pop("decision", "deny") == "deny"
             has_reason = fields.pop("reason", None) in (None, *denials)
             return wants_denials and has_reason and not fields and "deny" in (self.ends or {"deny"})
+        if self.request is not None and self.request == problem_records.decision_id_in(record):
+            del fields["decision_id"]
         if self.ends and _end(record) not in self.ends:
             return False
         return all(getattr(record, name, None) == value for name, value in fields.items())

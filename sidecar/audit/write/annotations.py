@@ -8,6 +8,9 @@ replaces one of these.
 
 from msgspec import UNSET, UnsetType
 
+from sidecar.core.decision import problem_records
+from sidecar.core.decision.gate import Denial
+from sidecar.core.instant import Now
 from sidecar.core.log.record import MODEL_ANNOTATION
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.policy import PolicyVerdict
@@ -34,3 +37,11 @@ def policy_fields(
         annotations = dict(sorted((annotations | dict(own)).items()))
     clause = None if verdict is None else verdict.clause
     return annotations or UNSET, UNSET if clause is None else clause.name
+
+
+def with_problem(
+    annotations: dict[str, str] | UnsetType, denial: Denial, now: Now
+) -> dict[str, str] | UnsetType:
+    """Return the annotations of a denial together with its cause and what exactly went wrong."""
+    own = problem_records.annotations(denial, now)
+    return dict(sorted(((annotations or {}) | own).items())) if own else annotations

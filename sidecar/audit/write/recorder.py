@@ -23,7 +23,12 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from sidecar.audit.format import counted_denials
-from sidecar.audit.write.annotations import NO_POLICY_FIELDS, PolicyFields, policy_fields
+from sidecar.audit.write.annotations import (
+    NO_POLICY_FIELDS,
+    PolicyFields,
+    policy_fields,
+    with_problem,
+)
 from sidecar.audit.write.holds import DISK_FULL, UNWRITABLE, lacks_space
 from sidecar.audit.write.journal import Journal
 from sidecar.core import canonical
@@ -109,7 +114,7 @@ class Recorder:
         self._is_write_scheduled = False
         self.denials = counted_denials.DenialCounter()
         # Fail now if these values are invalid, not when the journal is read.
-        record.parse(canonical.dump(_sample_record(boot_id, instance)))
+        record.check_names(boot_id, instance)
 
     def record_decision(
         self,
@@ -143,6 +148,8 @@ class Recorder:
             self._request_fields(head) if recording.records_headers and head else NO_REQUEST_FIELDS
         )
         annotations, clause = self._annotations(decision.verdict, head)
+        if isinstance(decision, Denial):
+            annotations = with_problem(annotations, decision, now)
         line = _encode(
             DecisionRecord(
                 annotations=annotations, beat=self._beat, boot=self._boot, clause=clause,
@@ -374,14 +381,6 @@ def _listed_headers(head: RequestHead, names: tuple[bytes, ...]) -> dict[str, st
         name.decode(): _printable(values[name], audit_policy.VALUE_MAX_BYTES)
         for name in sorted(values)
     }
-
-
-def _sample_record(boot_id: str, instance: str) -> OutcomeRecord:
-    return OutcomeRecord(
-        boot=boot_id, decision_id="", dur_us=0, inst=instance, outcome="permit",
-        prev=record.FIRST_PREV, reason=None, resp_h=None, sent=False, seq=0, status=0, ts=0,
-        type="outcome", v=1,
-    )  # fmt: skip
 
 
 def _lease_ms_left(lease: Lease, now: Now) -> int:

@@ -146,7 +146,13 @@ class View:
         )
         # The last line may be incomplete, because the sidecar is writing it.
         records = [json.loads(line) for line in lines if line[:1] == b"{" and line[-1:] == b"}"]
-        return [record for record in records if not types or record["type"] in types]
+        # The record about a failed upstream has the type `lifecycle`, but is no step of it.
+        return [
+            record
+            for record in records
+            if not types
+            or (record["type"] in types and "decision_id" not in record.get("detail", ()))
+        ]
 
     async def request(
         self,

@@ -87,6 +87,8 @@ def _transition(detail: Detail) -> Iterator[str]:
     yield f"from {quote(detail.pop('from', None))} to {quote(detail.pop('to', None))}"
     if reason := detail.pop("reason", None):
         yield f"because of {reason_name(reason)}"
+    if cause := detail.pop("cause", None):
+        yield f"caused by {reason_name(cause)}"
     if detail.get("causes") == [reason]:
         del detail["causes"]
 
@@ -127,6 +129,10 @@ def _prune(detail: Detail) -> Iterator[str]:
 
 
 def _lifecycle(detail: Detail) -> Iterator[str]:
+    if "decision_id" in detail:  # see `core/decision/problem_records.py`
+        yield f"of a request: {reason_name(detail.pop('reason', None))}"
+        yield f"id={quote(detail.pop('decision_id'))}"
+        return
     step = detail.pop("step", None)
     name = f" ({_STEPS[step - 1]})" if type(step) is int and 0 < step <= len(_STEPS) else ""
     yield f"step {quote(step)}{name} {'passed' if detail.pop('ok', None) is True else 'failed'}"

@@ -9,7 +9,7 @@ Replies, log lines, audit records and commands all take this from here, so they 
 
 from dataclasses import dataclass
 
-from sidecar.core.decision.gate import Denial
+from sidecar.core.decision.gate import Denial, closed_reason
 from sidecar.core.decision.snapshot import HoldKind, Snapshot
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
@@ -73,6 +73,12 @@ def explain(denial: Denial, now: Now) -> Explanation:
     return Explanation(
         reason, cause_of(reason, denial.snapshot, now), message, _is_retryable(denial, now)
     )
+
+
+def explain_closed_gate(snapshot: Snapshot, now: Now) -> Explanation | None:
+    """Return what all clients are told now, or None if the gate is open."""
+    reason = closed_reason(snapshot, now)
+    return None if reason is None else explain(Denial(reason, snapshot), now)
 
 
 def cause_of(reason: Reason, snapshot: Snapshot, now: Now) -> Reason:

@@ -38,6 +38,14 @@ FIRST_PREV = "0" * 64
 AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
 MODEL_ANNOTATION = "requested-model"  # the model that the request asked for, if the gate knows it
 TEST_ANNOTATION = "test-request"  # the client says that the request is a test, and of which tool
+# What went wrong with a request, besides the reason code: see `core/decision/problem_records.py`.
+CAUSE_ANNOTATION = "denial-cause"
+PROBLEM_ANNOTATION = "denial-problem"
+RETRYABLE_ANNOTATION = "denial-retryable"
+ADDRESS_ANNOTATION = "upstream-address"
+PROBLEM_ANNOTATIONS = (
+    CAUSE_ANNOTATION, PROBLEM_ANNOTATION, RETRYABLE_ANNOTATION, ADDRESS_ANNOTATION,
+)  # fmt: skip
 
 BootId = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{16}\Z")]  # 8 random bytes per process
 OutcomeKind = Literal["permit", "abort", "error", "late"]
@@ -187,6 +195,19 @@ def decision_id(boot: str, seq: int) -> str:
     The record can therefore be found without a search.
     """
     return f"{boot}-{seq}"
+
+
+def check_names(boot_id: str, instance: str) -> None:
+    """Check that records with this boot ID and this instance name can be read back.
+
+    Raises:
+        ProtocolError: One of them is not valid in a record.
+    """
+    sample = OutcomeRecord(
+        boot=boot_id, decision_id="", dur_us=0, inst=instance, outcome="permit", prev=FIRST_PREV,
+        reason=None, resp_h=None, sent=False, seq=0, status=0, ts=0, type="outcome", v=1,
+    )  # fmt: skip
+    parse(canonical.dump(sample))
 
 
 def parse(line: bytes) -> Record:

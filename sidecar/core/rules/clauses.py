@@ -21,7 +21,12 @@ from typing import TypeVar
 from msgspec import UNSET, UnsetType
 
 from sidecar import escape
-from sidecar.core.log.record import AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION
+from sidecar.core.log.record import (
+    AUTHZ_ANNOTATION,
+    MODEL_ANNOTATION,
+    PROBLEM_ANNOTATIONS,
+    TEST_ANNOTATION,
+)
 from sidecar.core.rules import evaluation_context
 from sidecar.core.rules.evaluation_context import EvaluationContext, Getter
 from sidecar.core.rules.expression.environment import VARIABLES
@@ -35,7 +40,9 @@ from sidecar.core.rules.policy_body import (
 )
 
 # Readers take these annotations for statements of the gate, so a policy cannot write them.
-_GATE_ANNOTATIONS = frozenset({AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, "mirror"})
+_GATE_ANNOTATIONS = frozenset(
+    {AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, "mirror", *PROBLEM_ANNOTATIONS}
+)
 MESSAGE_MAX = 256  # characters
 ANNOTATION_MAX = 256  # characters, after escaping
 

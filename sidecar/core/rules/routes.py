@@ -101,6 +101,11 @@ class UpstreamAddress:
     host: str
     port: int
 
+    @property
+    def text(self) -> str:
+        """Host and port as in a URL."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
 
 @dataclass(frozen=True, slots=True)
 class Route:

@@ -11,6 +11,7 @@ from sidecar import clock
 from sidecar.audit.write.recorder import Recorder
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Json
+from sidecar.core.decision.explanation import cause_of
 from sidecar.core.decision.gate import Gate, closed_reason
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.envelope import Envelope
@@ -83,6 +84,8 @@ class StateChangeWatcher:
             before, self._last_state = self._last_state, state
             causes = [fault.code for fault in snapshot.faults]
             detail = {"from": before[0], "to": state[0], "reason": state[1], "causes": causes}
+            if closed is not None and (cause := cause_of(closed, snapshot, now)) is not closed:
+                detail["cause"] = cause.code
             self._recorder.record_state_change("transition", detail, now)
 
     def _record_beat(self, beat: Beat, now: Now) -> None:

@@ -228,14 +228,14 @@ class ChunkedDecoder:
     def _begin_chunk(self, line: bytes) -> None:
         match = self._size_line.fullmatch(line)
         if match is None:
-            raise ProtocolError(Reason.REQUEST_MALFORMED, "chunk size")
+            raise ProtocolError(Reason.REQUEST_MALFORMED, "chunk size is no hexadecimal number")
         self._extensions += len(line) - match.end(1)
         if self._extensions > EXTENSION_MAX_BYTES:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "chunk extensions too long")
         self._left = int(match[1], 16)
         self._size += self._left
         if self._left > SIZE_MAX_BYTES or 0 < self._limits.body_bytes < self._size:
-            raise ProtocolError(Reason.REQUEST_BODY_TOO_LARGE, "chunked body")
+            raise ProtocolError(Reason.REQUEST_BODY_TOO_LARGE, "chunks too large")
         self._state = _DATA if self._left else _TRAILER
 
     def _check_trailer(self, line: bytes) -> None:
@@ -243,7 +243,7 @@ class ChunkedDecoder:
         # A framing header among the trailers could mislead another server. Other trailers are
         # dropped.
         if match is None or match[1].lower().replace(b"_", b"-") in FRAMING_TRAILERS:
-            raise ProtocolError(Reason.REQUEST_MALFORMED, "trailer")
+            raise ProtocolError(Reason.REQUEST_MALFORMED, "malformed or forbidden trailer")
         self._trailers += len(line) + 2
         if self._trailers > self._limits.trailer_bytes:
             raise self._too_long()

@@ -26,6 +26,8 @@ LINE = re.compile(rb"HTTP/1\.([01]) ([1-5][0-9][0-9])(?: [\t\x20-\x7e\x80-\xff]*
 BARE_STATUS = re.compile(rb"[^\r\n]*\n")  # a status line that ends with a bare LF
 LENGTH = re.compile(rb"0|[1-9][0-9]{0,14}")
 IDLE = re.compile(rb"timeout[ \t]*=[ \t]*([0-9]{1,9})", re.IGNORECASE)
+TLS_RECORDS = (b"\x15\x03", b"\x16\x03")  # the beginning of an alert and of a handshake
+HTTP2_FRAMES = (b"\x04", b"\x07")  # the types SETTINGS and GOAWAY, after three bytes of length
 SWITCHING: Final = 101
 OK: Final = 200
 NO_CONTENT: Final = 204
@@ -61,6 +63,15 @@ def _fault(detail: str) -> ProtocolError:
     return ProtocolError(Reason.UPSTREAM_INVALID, detail)
 
 
+def _other_protocol(data: bytes) -> str:
+    """Return what the upstream seems to speak, if its response has no status line."""
+    if data[:2] in TLS_RECORDS:
+        return "the upstream speaks TLS, but the gate speaks plain HTTP to it"
+    if data[:1] == b"\x00" and data[3:4] in HTTP2_FRAMES:
+        return "the upstream speaks HTTP/2, as gRPC does, but the gate speaks HTTP/1.1 to it"
+    return "the response does not begin with HTTP/1.0 or HTTP/1.1"
+
+
 class ResponseParser(Collector):
     """Parses response heads. All connections share one parser, which keeps nothing of a response.
 
@@ -80,7 +91,7 @@ class ResponseParser(Collector):
             ProtocolError: UPSTREAM_INVALID; the bytes can't become a valid head.
         """
         if not b"HTTP/1.".startswith(data[:7]):
-            raise _fault("no status line")
+            raise _fault(_other_protocol(data))
         if data[15:17] != b"\r\n" and BARE_STATUS.match(data):  # 15: where `HTTP/1.1 200 OK` ends
             last_line = data.find(b"\n\n")
             end = last_line + 2 if last_line >= 0 else 0
@@ -92,7 +103,8 @@ class ResponseParser(Collector):
             if not end and data.count(b"\n") != data.count(b"\r\n"):
                 raise _fault("some lines end with CRLF and some with LF")
         if (end or len(data)) > self._limits.response_head_bytes:
-            raise _fault("head too large")
+            limit = self._limits.response_head_bytes
+            raise _fault(f"the response head is larger than limits.responseHead ({limit} bytes)")
         return end
 
     def parse(self, data: bytes, method: bytes) -> ResponseHead:
@@ -110,26 +122,29 @@ class ResponseParser(Collector):
             data = data.replace(b"\n", b"\r\n")
             line = LINE.match(data)
         if line is None:
-            raise _fault("status line")
+            raise _fault("the status line is malformed, or its status is not from 100 to 599")
         lines = data.count(b"\r\n")
         if data.translate(None, header_names.TEXT) != b"\r\n" * lines:
-            raise _fault("control character in the head")
+            raise _fault("the response head contains a control character")
         if lines - 2 > self._limits.head_fields:
-            raise _fault("too many header lines")
+            limit = f"limits.headFields permits {self._limits.head_fields}"
+            raise _fault(f"the response has {lines - 2} header lines; {limit}")
         try:
             plain, _, by_kind = self._collect(HttpResponseParser, data)
         except HttpParserError as error:
-            raise _fault(str(error)) from None
+            raise _fault(f"a header line is invalid: {error}") from None
         return _build_response(int(line[1]), int(line[2]), method, plain, by_kind)
 
 
 def _build_response(
     minor: int, status: int, method: bytes, plain: list[Header], by_kind: dict[int, list[bytes]]
 ) -> ResponseHead:
-    if header_names.INVALID in by_kind or header_names.TOO_LONG in by_kind:
-        raise _fault("header name")
+    if header_names.INVALID in by_kind:
+        raise _fault("a header name is invalid, or imitates a framing header with underscores")
+    if header_names.TOO_LONG in by_kind:
+        raise _fault("a header name is longer than limits.fieldName")
     if status == SWITCHING:
-        raise _fault("unexpected status 101")
+        raise _fault("the response switches protocols (101), which the gate did not ask for")
     length, chunked = _framing(by_kind, minor)
     keep_alive = minor == 1
     if header_names.CONNECTION in by_kind:
@@ -151,13 +166,19 @@ def _framing(by_kind: dict[int, list[bytes]], minor: int) -> tuple[int | None, b
     lengths = by_kind.get(header_names.LENGTH)
     codings = by_kind.get(header_names.CODING)
     if codings:
-        if lengths or minor == 0 or len(codings) > 1 or codings[0].lower() != b"chunked":
-            raise _fault("ambiguous framing")
+        if lengths:
+            raise _fault("the response has both Content-Length and Transfer-Encoding")
+        if minor == 0:
+            raise _fault("the response has Transfer-Encoding, which HTTP/1.0 does not know")
+        if len(codings) > 1 or codings[0].lower() != b"chunked":
+            raise _fault("Transfer-Encoding is something other than a single `chunked`")
         return None, True
     if not lengths:
         return None, False
-    if len(lengths) > 1 or not LENGTH.fullmatch(lengths[0]):
-        raise _fault("length")
+    if len(lengths) > 1:
+        raise _fault("the response has several Content-Length headers")
+    if not LENGTH.fullmatch(lengths[0]):
+        raise _fault("Content-Length is no plain number of at most 15 digits")
     return int(lengths[0]), False
 
 

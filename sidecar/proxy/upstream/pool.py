@@ -13,7 +13,9 @@ from collections.abc import Callable
 
 from sidecar.clock import Clock
 from sidecar.config import sections
+from sidecar.core.decision.problem import Problem
 from sidecar.core.rules.routes import UpstreamAddress as Address
+from sidecar.proxy.upstream import failures
 from sidecar.proxy.upstream.connection import UpstreamConnection
 from sidecar.proxy.upstream.keep_alive import KeepAlive
 
@@ -40,6 +42,7 @@ class UpstreamPool:
         self.idle: dict[Address, list[UpstreamConnection]] = {}
         self._warm: dict[Address, deque[UpstreamConnection]] = {}
         self._connecting: dict[Address, int] = {}
+        self._errors: dict[Address, str] = {}  # why the latest attempt to connect has failed
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed = False
         self.count = 0
@@ -60,6 +63,10 @@ class UpstreamPool:
         self.make_room(address)
         self._spawn(self._connect(address, waiter))
         self._refill(address)
+
+    def problem(self, address: Address) -> Problem:
+        """Return why there is no connection to an address, right after `connect` gave none."""
+        return failures.unreachable(address, self._errors.get(address, failures.CLOSED_AT_ONCE))
 
     def make_room(self, address: Address) -> None:
         """Evict idle connections, because the upstream may limit their number."""
@@ -83,6 +90,7 @@ class UpstreamPool:
     def clear(self) -> None:
         """Close warm connections and forget idle times, because the routes have changed."""
         self._keep_alives.clear()
+        self._errors.clear()
         warm, self._warm = self._warm, {}
         for upstreams in warm.values():
             for upstream in upstreams:
@@ -129,7 +137,8 @@ class UpstreamPool:
                 await asyncio.get_running_loop().create_connection(
                     lambda: upstream, address.host, address.port
                 )
-        except (OSError, TimeoutError):
+        except OSError as error:  # includes TimeoutError
+            self._errors[address] = failures.connect_error_text(error, timeout_ms)
             keep_alive.forget()
             upstream.cancel()
             waiter(None)
@@ -137,4 +146,5 @@ class UpstreamPool:
             upstream.cancel()
             raise
         else:
+            self._errors.pop(address, None)
             waiter(upstream)
