@@ -10,6 +10,7 @@ from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
 from sidecar.proxy import local_reply, mirror
 from sidecar.proxy.context import RECORDED_OUTCOMES, Connection, Outcome, ProxyContext
+from sidecar.proxy.error_forms.failure import UPSTREAM_REASONS, describe
 from sidecar.proxy.http1.request_parser import ParsedRequest
 from sidecar.proxy.request_body import RequestBody
 from sidecar.proxy.response import Response
@@ -99,11 +100,18 @@ class RecordedExchange:
         upstream = self._upstream
         if reason is Reason.LEASE_EXPIRED and upstream and upstream.has_unobserved_writes:
             end = "late"  # some bytes may have left after the lease had expired
-        event = local_reply.encode_error_event(
-            reason, context.gate.snapshot, self._decision_id, now
+        self._fail(reason, now, end, self._last_event(Denial(reason, context.gate.snapshot), now))
+
+    def _last_event(self, why: Denial, now: Now) -> bytes:
+        """Return the chunk that tells the client of a stream why it ends, or b"" if none can."""
+        head = self._response.head
+        if head is None or self._connection.write_full:
+            return b""
+        caller = self._request_body.caller(in_stream=True)
+        event = local_reply.encode_last_event(
+            describe(why, now), caller, self._decision_id, now, as_line=not head.events
         )
-        last = None if self._connection.write_full else self._response.encode_error_event(event)
-        self._fail(reason, now, end, last or b"")
+        return self._response.encode_error_event(event) or b""
 
     def _fail(self, reason: Reason, now: Now, end: Outcome = "failed", last: bytes = b"") -> None:
         self._connection.drop_upstream()
@@ -111,6 +119,8 @@ class RecordedExchange:
         if head is None:
             self._send_local_reply(Denial(reason, self._context.gate.snapshot), now, end)
             return
+        if reason in UPSTREAM_REASONS:
+            last = self._last_event(Denial(reason, self._context.gate.snapshot), now)
         if last:
             self._connection.write(last)
         else:
@@ -130,9 +140,12 @@ class RecordedExchange:
         context, method = self._context, self._request.head.method
         # The connection can stay open if the whole body has arrived, because it is discarded here.
         stays = self._request.keep_alive and not context.draining
-        keep = stays and self._request_body.discard(self._connection)
+        keep = self._request_body.discard(self._connection) and stays
+        caller = self._request_body.caller()
         self._connection.write(
-            context.encode_local_reply(why, self._decision_id, now, method, keep=keep)
+            context.encode_local_reply(
+                why, self._decision_id, now, method, keep=keep, caller=caller
+            )
         )
         counted_as: Outcome = "mirrored" if context.inbound.is_mirror else outcome
         self._end(counted_as, why.reason, why.reason.status, now, keep=keep)

@@ -29,6 +29,14 @@ NS_PER_S = 10**9
 CONTINUE = 100
 FINAL = 200
 EVENT_ENDS = (b"\n\n", b"\r\n\r\n", b"\r\r")
+TAIL_BYTES = 4  # the longest of `EVENT_ENDS`
+
+
+def _is_json_lines(head: ResponseHead) -> bool:
+    """Return whether the body is uncompressed, newline-delimited JSON."""
+    headers = dict(head.headers)
+    kind = headers.get(b"content-type", b"").partition(b";")[0].strip().lower()
+    return kind == b"application/x-ndjson" and b"content-encoding" not in headers
 
 
 class Response:
@@ -44,12 +52,11 @@ class Response:
         keep: Whether the client's connection stays open afterwards, as its headers say.
         done: Whether the whole response was read.
         has_surplus: Whether the upstream sent bytes after the end of the response.
-        at_event_boundary: Whether the last relayed bytes end an event of an event stream.
     """
 
     __slots__ = (
         "_body", "_interim_count", "_interim_since", "_is_chunked", "_limits", "_parser", "_raw",
-        "_request", "at_event_boundary", "done", "has_surplus", "head", "keep",
+        "_request", "_tail", "done", "has_surplus", "head", "keep",
     )  # fmt: skip
 
     def __init__(self, request: ParsedRequest, parser: ResponseParser, limits: BodyLimits) -> None:
@@ -61,11 +68,11 @@ class Response:
         self._interim_count = 0  # since `_interim_since`
         self._interim_since = 0  # boot time in ns
         self._is_chunked = False
+        self._tail = b""  # the last bytes of the payload that were relayed in chunks
         self.head: ResponseHead | None = None
         self.keep = False
         self.done = False
         self.has_surplus = False
-        self.at_event_boundary = True
 
     def read_head(self, data: bytes, now_ns: int = 0) -> tuple[bytes, bool]:
         """Read bytes until the response head is complete. Then call `begin`.
@@ -126,10 +133,9 @@ class Response:
         """
         payload, taken, self.done = self._body.feed(data, 0)
         self.has_surplus = taken < len(data)
-        if payload and self.head is not None and self.head.events:
-            self.at_event_boundary = payload.endswith(EVENT_ENDS)
         if not self._is_chunked:
             return payload
+        self._tail = (payload if len(payload) >= TAIL_BYTES else self._tail + payload)[-TAIL_BYTES:]
         return serializer.chunk(payload) + (serializer.LAST_CHUNK if self.done else b"")
 
     def end(self) -> bytes | None:
@@ -141,10 +147,13 @@ class Response:
 
     def encode_error_event(self, event: bytes) -> bytes | None:
         """Return the event as a chunk, or None if the client could not read it as an event."""
-        is_readable = self._is_chunked and self.at_event_boundary
-        if self.head is None or not self.head.events or not is_readable:
+        head = self.head
+        if head is None or not self._is_chunked or self.done:
             return None
-        return serializer.chunk(event)
+        if not head.events and not _is_json_lines(head):
+            return None
+        at_boundary = not self._tail or self._tail.endswith(EVENT_ENDS if head.events else b"\n")
+        return serializer.chunk(event) if at_boundary else None
 
     def _read_interim(self, head: ResponseHead, now_ns: int) -> bytes:
         if now_ns - self._interim_since >= NS_PER_S:
