@@ -53,9 +53,11 @@ EXCHANGE_ADVICE: dict[str, Advice] = {
         "The `Expect` header contains a value other than `100-continue`.",
         _CLIENT),
     "EG011": Advice(
-        "The client asked for an upgrade to WebSocket, which the sidecar does not support. "
-        "Requests for an upgrade to any other protocol are forwarded as ordinary requests.",
-        "Check whether the client can use server-sent events over plain HTTP instead."),
+        "The client asked for a WebSocket, and the policy permits the path only for ordinary "
+        "requests. Or the handshake has another version than 13, or offers other protocols as "
+        "well. Offers of other protocols alone are ignored.",
+        "To permit the WebSocket, add a permit rule with `methods: [GET]`, the path, and "
+        "`headers: [{name: upgrade, value: websocket}]`. The sidecar does not read its messages."),
     "EG012": Advice(
         "The number of client connections has reached the limit `limits.connections`. All "
         "connections were in use, so the sidecar could not close an idle connection to make room.",

@@ -85,6 +85,7 @@ class Recorder(Protocol):
         dur_ns: int,
         sent: bool,
         status: int,
+        traffic: str | None = None,
     ) -> None:
         """Record the outcome of a permit. Each permit has exactly one."""
         ...

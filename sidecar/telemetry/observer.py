@@ -111,8 +111,8 @@ class Observer:
             if outcome == "mirrored" and reason is not None:
                 is_permitted = reason is Reason.MIRROR_ONLY
                 metrics.decisions.add("mirror", NO_REASON if is_permitted else reason.code)
-            elif reason is not None and reason.validation:  # malformed requests get no decision
-                metrics.decisions.add("deny", reason.code)
+            elif reason is not None and (reason.validation or reason is Reason.UPGRADE_UNSUPPORTED):
+                metrics.decisions.add("deny", reason.code)  # malformed requests get no decision
         elif observed is not None:
             metrics.decisions.add("observe", observed.code)
         else:

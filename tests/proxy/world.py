@@ -98,6 +98,7 @@ class MemoryRecorder:
         default_factory=list
     )
     outcomes: list[Ended] = field(default_factory=list)
+    traffic: list[str | None] = field(default_factory=list)  # of each outcome
     before: Callable[[], None] = lambda: None
     receipts: dict[str, bytes] = field(default_factory=dict)
     changes: list[tuple[str, dict]] = field(default_factory=list)
@@ -128,8 +129,10 @@ class MemoryRecorder:
         dur_ns: int,
         sent: bool,
         status: int,
+        traffic: str | None = None,
     ) -> None:
         assert dur_ns >= 0
+        self.traffic.append(traffic)
         self.outcomes.append(Ended(decision_id, kind, reason, sent, status))
 
     def record_state_change(self, type, detail, now) -> bool:  # noqa: A002

@@ -201,9 +201,7 @@ class Recorder:
             self.record_state_change(counted_denials.TYPE, detail, now)
 
     def receipt(self, decision_id: str) -> bytes:
-        """Return the receipt of a decision, and forget it.
-
-        With a receipt, a client can check later that the log contains the record.
+        """Return and forget a receipt, with which a client can check that the log has a record.
 
         Args:
             decision_id: ID of a decision under a policy that grants receipts.
@@ -232,6 +230,7 @@ class Recorder:
         dur_ns: int,
         sent: bool,
         status: int,
+        traffic: str | None = None,
     ) -> None:
         """Write how a permitted exchange ended. Call it once for each permit.
 
@@ -247,6 +246,7 @@ class Recorder:
             dur_ns: Time from the decision to the end; nanoseconds.
             sent: Whether anything was written to the upstream.
             status: HTTP status that the client received, or 0.
+            traffic: For a WebSocket, the bytes that each side has sent.
         """
         journal = self._journal
         self._receipts.pop(decision_id, None)
@@ -254,7 +254,7 @@ class Recorder:
             OutcomeRecord(
                 boot=self._boot, decision_id=decision_id, dur_us=dur_ns // NS_PER_US,
                 inst=self._instance, outcome=kind, prev=journal.prev,
-                reason=None if reason is None else reason.code, resp_h=None, sent=sent,
+                reason=None if reason is None else reason.code, resp_h=traffic, sent=sent,
                 seq=journal.seq, status=status, ts=now.wall, type="outcome", v=1,
             )
         )  # fmt: skip

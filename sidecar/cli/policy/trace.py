@@ -31,6 +31,7 @@ from sidecar.core.rules.policy_body import (
     ValidationBody,
 )
 from sidecar.core.rules.routes import RouteTable
+from sidecar.core.rules.rule import names_websocket
 from sidecar.explain.policy.wording import to_text
 from sidecar.explain.replay.fixture import Fixture
 
@@ -169,6 +170,8 @@ class Trace:
             yield Check("method", to_text(rule.methods), method, method in rule.methods)
         for header in rule.headers:
             yield _header(rule, header, context)
+        if context.head.is_websocket and rule.action == "permit" and not names_websocket(rule):
+            yield Check("upgrade", "among the headers of the rule", "websocket", passes=False)
         for condition in or_empty(rule.conditions):
             yield self._expression("condition", condition, context)
 

@@ -108,7 +108,7 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
     """
     if head.method in EXEMPT_METHODS:
         upstream = snapshot.routes.exempt.get(head.target)
-        if upstream is not None:
+        if upstream is not None and not head.is_websocket:
             return Exempt(upstream)
     reason = closed_reason(snapshot, now)
     if reason is not None:
@@ -125,7 +125,7 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
         if decision is not None:
             return decision
     policy = snapshot.policy
-    if head.model or snapshot.parent_required or not policy.has_only_rules:
+    if head.model or head.is_websocket or snapshot.parent_required or not policy.has_only_rules:
         return _decide_in_full(snapshot, route, head, now)
     rule = policy.match(head)
     if rule is not None and rule.permits:
@@ -185,7 +185,7 @@ def _decide_in_full(
         return parent_decision
     if head.model and has_model_conflict(head, snapshot.routes.model_header):
         return _deny_or_observe(snapshot, route, None, head, TWO_MODELS)
-    if snapshot.policy.has_expressions:
+    if snapshot.policy.has_expressions or head.is_websocket:
         return _evaluate_policy(snapshot, route, head, now)
     rule = snapshot.policy.match(head)
     if rule is not None and rule.permits:
@@ -223,7 +223,7 @@ def _deny_or_observe(
 def _evaluate_policy(
     snapshot: Snapshot, route: Route, head: RequestHead, now: Now
 ) -> Permit | Denial:
-    """Decide about a request by a policy with expressions."""
+    """Decide about a WebSocket handshake, or about a request by a policy with expressions."""
     policy = snapshot.policy
     context = EvaluationContext(
         head, snapshot.routes, snapshot.lease, snapshot.epoch, policy.workload, now,

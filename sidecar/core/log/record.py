@@ -14,8 +14,8 @@ Rules:
   old.
 * A record never contains bodies or query strings. Of the headers it contains only the trace ID, and
   those that the signed policy lists (`core/rules/audit_policy.py`) or uses in an annotation.
-  `subject_h` and `tenant_h` are keyed digests, if the policy requires them. `req_h` and `resp_h`
-  are reserved.
+  `subject_h` and `tenant_h` are keyed digests, if the policy requires them. `req_h` is reserved.
+  `resp_h` counts the bytes of a WebSocket, because older releases read no record with a new field.
 * Optional fields are omitted if they are not used. Records without a new field therefore have the
   same bytes as before the field existed.
 * The fields are in alphabetical order, so that the fast encoder writes the canonical form. A
@@ -37,6 +37,7 @@ PATH_MAX_BYTES = 512  # longer paths are truncated in the record; the request is
 FIRST_PREV = "0" * 64
 AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
 MODEL_ANNOTATION = "requested-model"  # the model that the request asked for, if the gate knows it
+WEBSOCKET_ANNOTATION = "websocket-handshake"  # the request asked the sidecar for a WebSocket
 TEST_ANNOTATION = "test-request"  # the client says that the request is a test, and of which tool
 # What went wrong with a request, besides the reason code: see `core/decision/problem_records.py`.
 CAUSE_ANNOTATION = "denial-cause"
@@ -135,6 +136,7 @@ class OutcomeRecord(Strict, frozen=True):
         dur_us: Time from the decision to the end of the request, in microseconds.
         reason: Reason for the outcome; null if the response was relayed completely or the client
             left.
+        resp_h: For a WebSocket, the bytes that each side has sent; otherwise null.
         sent: Whether any part of the request was written to the upstream, or another proxy got the
             permit.
         status: HTTP status that the client received; 0 if it received none.

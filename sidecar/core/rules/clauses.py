@@ -26,6 +26,7 @@ from sidecar.core.log.record import (
     MODEL_ANNOTATION,
     PROBLEM_ANNOTATIONS,
     TEST_ANNOTATION,
+    WEBSOCKET_ANNOTATION,
 )
 from sidecar.core.rules import evaluation_context
 from sidecar.core.rules.evaluation_context import EvaluationContext, Getter
@@ -41,8 +42,11 @@ from sidecar.core.rules.policy_body import (
 
 # Readers take these annotations for statements of the gate, so a policy cannot write them.
 _GATE_ANNOTATIONS = frozenset(
-    {AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, "mirror", *PROBLEM_ANNOTATIONS}
-)
+    {
+        AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, WEBSOCKET_ANNOTATION, "mirror",
+        *PROBLEM_ANNOTATIONS,
+    }
+)  # fmt: skip
 MESSAGE_MAX = 256  # characters
 ANNOTATION_MAX = 256  # characters, after escaping
 

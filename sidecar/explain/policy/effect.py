@@ -18,6 +18,7 @@ from msgspec import UNSET, UnsetType
 
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, ValidationBody
+from sidecar.core.rules.rule import names_websocket
 from sidecar.explain.policy.overlap import RulePairs, covers
 
 
@@ -133,6 +134,8 @@ def _paths(old: RuleBody, new: RuleBody) -> Effect:
 
 
 def _headers(old: RuleBody, new: RuleBody) -> Effect:
+    if old.action == "permit" and names_websocket(old) != names_websocket(new):
+        return EITHER  # one of the two permits WebSocket connections, and the other more requests
     return of_size({*old.headers} >= {*new.headers}, {*old.headers} <= {*new.headers})
 
 

@@ -19,7 +19,7 @@ from httptools import HttpParserError, HttpResponseParser
 from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
-from sidecar.proxy.http1 import header_names
+from sidecar.proxy.http1 import header_names, websocket_handshake
 from sidecar.proxy.http1.header_names import Collector
 
 LINE = re.compile(rb"HTTP/1\.([01]) ([1-5][0-9][0-9])(?: [\t\x20-\x7e\x80-\xff]*)?\r\n")
@@ -39,7 +39,7 @@ class ResponseHead:
     """A response head.
 
     Attributes:
-        status: The status, 100 to 599 except 101.
+        status: The status, 100 to 599. It is 101 only for a valid answer to a handshake.
         headers: The headers to forward: without framing, hop-by-hop and reserved ones.
         length: The Content-Length, or None.
         chunked: Whether the body is chunked.
@@ -107,12 +107,13 @@ class ResponseParser(Collector):
             raise _fault(f"the response head is larger than limits.responseHead ({limit} bytes)")
         return end
 
-    def parse(self, data: bytes, method: bytes) -> ResponseHead:
+    def parse(self, data: bytes, method: bytes, accept: bytes = b"") -> ResponseHead:
         """Parse one complete head.
 
         Args:
             data: The head, from the status line to the empty line.
             method: The method of the request.
+            accept: The `Sec-WebSocket-Accept` that the request expects; b"" without a handshake.
 
         Raises:
             ProtocolError: UPSTREAM_INVALID.
@@ -133,7 +134,15 @@ class ResponseParser(Collector):
             plain, _, by_kind = self._collect(HttpResponseParser, data)
         except HttpParserError as error:
             raise _fault(f"a header line is invalid: {error}") from None
-        return _build_response(int(line[1]), int(line[2]), method, plain, by_kind)
+        head = _build_response(int(line[1]), int(line[2]), method, plain, by_kind)
+        if head.status == SWITCHING:
+            upgrades = by_kind.get(header_names.UPGRADE, [])
+            listed = _listed(by_kind.get(header_names.CONNECTION, []))
+            if problem := websocket_handshake.switch_problem(
+                accept, upgrades, listed, head.headers
+            ):
+                raise _fault(problem)
+        return head
 
 
 def _build_response(
@@ -143,8 +152,6 @@ def _build_response(
         raise _fault("a header name is invalid, or imitates a framing header with underscores")
     if header_names.TOO_LONG in by_kind:
         raise _fault("a header name is longer than limits.fieldName")
-    if status == SWITCHING:
-        raise _fault("the response switches protocols (101), which the gate did not ask for")
     length, chunked = _framing(by_kind, minor)
     keep_alive = minor == 1
     if header_names.CONNECTION in by_kind:
