@@ -34,8 +34,9 @@ from sidecar.core.rules.policy import PolicyVerdict
 from sidecar.ext_authz import answer, original_request
 from sidecar.ext_authz.answer import Answer
 from sidecar.ext_authz.original_request import PARTIAL_BODY, Source, UnclearRequestError
+from sidecar.fence.protocols import form_of
 from sidecar.proxy.context import RECORDED_OUTCOMES, Outcome, ProxyContext
-from sidecar.proxy.error_forms.caller import caller_of, form_of
+from sidecar.proxy.error_forms.caller import caller_of
 from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
 from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES
 from sidecar.proxy.http1 import client_address, request_mark
@@ -313,8 +314,8 @@ class Check:
         request = self._request
         if request is None:
             return self._refused_caller
-        form = form_of(request.head.method, request.head.path, request.head.headers)
-        return caller_of(form, self._first, self._last if self._has_whole_body(request) else b"")
+        last = self._last if self._has_whole_body(request) else b""
+        return caller_of(request.head, self._first, last)
 
     def _reason_to_withdraw(self, permit: Permit, head: RequestHead, now: Now) -> Reason | None:
         # The headers for the service name the lease of the decision, so that lease must be valid.

@@ -6,6 +6,7 @@ and a MAC to each permitted request, and the middleware checks them before it ca
 
     check         checks one request with a key and two clock readings; without I/O
     guard         reads the key file and the clocks
+    protocols     the forms in which the clients of each protocol expect an error
     asgi, wsgi    middleware for the two interfaces of Python services
 
 Rules:

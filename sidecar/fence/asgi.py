@@ -15,6 +15,7 @@ from typing import Any
 
 from sidecar.fence.check import LATE, Refusal
 from sidecar.fence.guard import Guard, PermitDeadline, problem_response
+from sidecar.fence.protocols import form_of
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
@@ -67,11 +68,11 @@ class Fence:
             else:
                 await self._app(scope, receive, send)
         elif kind == "http":
-            await _send_refusal(refusal, send, "http.response", empty=method == b"HEAD")
+            await _send_refusal(refusal, scope, send, "http.response")
         else:
             await receive()  # the handshake must be read before anything is sent
             if DENIAL_RESPONSE in (scope.get("extensions") or {}):
-                await _send_refusal(refusal, send, DENIAL_RESPONSE, empty=False)
+                await _send_refusal(refusal, scope, send, DENIAL_RESPONSE)
             else:
                 await send({"type": "websocket.close", "code": POLICY_VIOLATION})
 
@@ -110,11 +111,11 @@ class _PermittedRequest:
             pass
         finally:
             # The client gets this response, however the application handled the error.
-            await self._refuse(empty=scope["method"] == "HEAD")
+            await self._refuse(scope)
 
-    async def _refuse(self, *, empty: bool) -> None:
+    async def _refuse(self, scope: Message) -> None:
         if self._late and not self._responded:
-            await _send_refusal(LATE, self._send, "http.response", empty=empty)
+            await _send_refusal(LATE, scope, self._send, "http.response")
 
     async def _read_piece(self) -> Message:
         message = await self._receive()
@@ -162,8 +163,11 @@ def targets(scope: Message) -> list[bytes]:
     return paths + [path + b"?" for path in paths]
 
 
-async def _send_refusal(refusal: Refusal, send: Send, kind: str, *, empty: bool) -> None:
-    fields, body = problem_response(refusal)
+async def _send_refusal(refusal: Refusal, scope: Message, send: Send, kind: str) -> None:
+    method = scope.get("method", "GET").encode("ascii")
+    received = [(name.lower(), value) for name, value in scope["headers"]]
+    form = form_of(method, scope.get("path", "").encode("utf-8", "replace"), received)
+    fields, body = problem_response(refusal, form)
     headers = [(name.encode("ascii"), value.encode("ascii")) for name, value in fields]
     await send({"type": f"{kind}.start", "status": refusal.status, "headers": headers})
-    await send({"type": f"{kind}.body", "body": b"" if empty else body})
+    await send({"type": f"{kind}.body", "body": b"" if method == b"HEAD" else body})

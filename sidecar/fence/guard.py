@@ -16,7 +16,7 @@ import os
 import time
 from collections.abc import Iterable, Sequence
 
-from sidecar.fence import check
+from sidecar.fence import check, protocols
 from sidecar.fence.check import Clocks, Refusal
 
 EXEMPT_METHODS = frozenset({b"GET", b"HEAD"})
@@ -118,13 +118,25 @@ class PermitDeadline:
         return not self._not_after or check.in_time(self._not_after, read_clocks())
 
 
-def problem_response(refusal: Refusal) -> tuple[list[tuple[str, str]], bytes]:
+def problem_response(
+    refusal: Refusal, form: protocols.Form = protocols.PROBLEM
+) -> tuple[list[tuple[str, str]], bytes]:
     """Return header fields and body of the response to a refused request."""
-    problem = {"type": refusal.urn, "title": refusal.title, "status": refusal.status}
-    body = json.dumps(problem).encode("ascii")
+    members: protocols.Members = {
+        "type": refusal.urn, "title": refusal.title, "status": refusal.status,
+    }  # fmt: skip
+    text = f"Denied by the epochgate fence: {refusal.title}"
+    if form is not protocols.PROBLEM:
+        code = f"fence-{refusal.kind}"
+        members = form.shape(
+            protocols.Error(members, refusal.status, text, code, "governance_denial")
+        )
+    body = json.dumps(members).encode("ascii")
     fields = [
-        ("content-type", "application/problem+json"),
+        ("content-type", form.content_type.decode("ascii")),
         ("content-length", str(len(body))),
         ("cache-control", "no-store"),
     ]
+    if form.message_header:
+        fields.append(("x-error-message", protocols.message_header_value(text).decode("ascii")))
     return fields, body

@@ -20,6 +20,7 @@ from typing import IO, Any, cast
 from sidecar.fence import check
 from sidecar.fence.check import Refusal
 from sidecar.fence.guard import Guard, PermitDeadline, problem_response
+from sidecar.fence.protocols import TELLING_HEADERS, form_of
 
 PIECE_BYTES = 64 * 1024
 MEMORY_BYTES = 1024 * 1024  # a larger body is stored in a file
@@ -31,6 +32,9 @@ App = Callable[[Environ, StartResponse], Iterable[bytes]]
 VARIABLES = {
     "HTTP_" + name.decode("ascii").upper().replace("-", "_"): name for name in sorted(check.NAMES)
 }
+TELLING_VARIABLES = {
+    "HTTP_" + name.decode("ascii").upper().replace("-", "_"): name for name in TELLING_HEADERS
+} | {"CONTENT_TYPE": b"content-type"}
 
 
 class Fence:
@@ -67,13 +71,13 @@ class Fence:
         ]
         refusal = self._guard.refusal(method, targets(environ), headers)
         if refusal is not None:
-            return _refuse(refusal, method, start_response)
+            return _refuse(refusal, environ, start_response)
         if self._slow_bodies:
             return self._app(environ, start_response)
-        return self._call_with_body(environ, method, PermitDeadline(headers), start_response)
+        return self._call_with_body(environ, PermitDeadline(headers), start_response)
 
     def _call_with_body(
-        self, environ: Environ, method: bytes, term: PermitDeadline, start_response: StartResponse
+        self, environ: Environ, term: PermitDeadline, start_response: StartResponse
     ) -> Iterable[bytes]:
         """Receive the body, read the clocks again, and call the application."""
         body, complete = take_body(environ)
@@ -82,15 +86,23 @@ class Fence:
             refusal = check.LATE
         if refusal is not None:
             body.close()
-            return _refuse(refusal, method, start_response)
+            return _refuse(refusal, environ, start_response)
         environ["wsgi.input"] = body
         chunks = self._app(environ, start_response)
         # The response is wrapped only if necessary, because servers use the length of a list.
         return chunks if isinstance(body, BytesIO) else ClosingResponse(chunks, body)
 
 
-def _refuse(refusal: Refusal, method: bytes, start_response: StartResponse) -> list[bytes]:
-    fields, body = problem_response(refusal)
+def _refuse(refusal: Refusal, environ: Environ, start_response: StartResponse) -> list[bytes]:
+    method = environ["REQUEST_METHOD"].encode("latin-1")
+    path = environ.get("SCRIPT_NAME", "") + environ.get("PATH_INFO", "")
+    headers = [
+        (name, environ[variable].encode("latin-1"))
+        for variable, name in TELLING_VARIABLES.items()
+        if variable in environ
+    ]
+    form = form_of(method, path.encode("latin-1", "replace"), headers)
+    fields, body = problem_response(refusal, form)
     start_response(f"{refusal.status} {HTTPStatus(refusal.status).phrase}", fields)
     return [] if method == b"HEAD" else [body]
 

@@ -12,21 +12,19 @@ import zlib
 from email.utils import formatdate
 from functools import lru_cache
 
-from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
+from sidecar.fence.protocols import Form, message_header_value
 from sidecar.proxy.error_forms.failure import Failure
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller, Form, encode_body
+from sidecar.proxy.error_forms.forms import Caller, encode_body
 from sidecar.proxy.http1 import serializer
 from sidecar.proxy.http1.request_parser import METHODS
 
 RETRY_AFTER_S = 1
 RETRY_JITTER_S = 2
 RETRY_AFTER_MAX_S = 30
-MESSAGE_HEADER_BYTES = 512  # proxies refuse responses with large heads
 
 METHODS_HEADER = b"allow: " + b", ".join(sorted(METHODS)) + b"\r\n"
-_VISIBLE = bytes([byte if chr(byte).isprintable() else 0x20 for byte in range(256)])
 
 
 def retry_after_s(decision_id: str | None) -> int:
@@ -101,8 +99,7 @@ def denial_headers(failure: Failure, form: Form, decision_id: str | None) -> byt
         lines.append(b"retry-after: %d\r\n" % retry_after_s(decision_id))
     lines.append(b"x-should-retry: %b\r\n" % (b"true" if failure.retryable else b"false"))
     if form.message_header:
-        text = failure.text.encode("ascii", "replace")[:MESSAGE_HEADER_BYTES]
-        lines.append(b"x-error-message: %b\r\n" % text.translate(_VISIBLE).rstrip())
+        lines.append(b"x-error-message: %b\r\n" % message_header_value(failure.text))
     return b"".join(lines)
 
 
@@ -118,37 +115,3 @@ def encode_last_event(
         return b""
     body = encode_body(failure, caller, decision_id, now)
     return body + b"\n" if as_line else caller.form.event % body
-
-
-def encode_reply(
-    reason: Reason,
-    snapshot: Snapshot,
-    decision_id: str | None,
-    now: Now,
-    method: bytes | None,
-    *,
-    keep_alive: bool,
-    receipt: bytes = b"",
-    message: str = "",
-    token_header: bytes = b"",
-) -> bytes:
-    """Return a complete response for a client of an unknown protocol."""
-    failure = Failure(reason, snapshot, reason.title, message, reason.retryable)
-    return encode_response(
-        failure,
-        UNKNOWN_CALLER,
-        decision_id,
-        now,
-        method,
-        keep_alive=keep_alive,
-        receipt=receipt,
-        token_header=token_header,
-    )
-
-
-def encode_error_event(
-    reason: Reason, snapshot: Snapshot, decision_id: str | None, now: Now
-) -> bytes:
-    """Return the last event for a client of an unknown protocol."""
-    failure = Failure(reason, snapshot, reason.title, "", reason.retryable)
-    return encode_last_event(failure, UNKNOWN_CALLER, decision_id, now)

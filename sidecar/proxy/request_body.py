@@ -14,7 +14,7 @@ from sidecar.core.instant import Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request import model_in_body
 from sidecar.proxy.context import Connection
-from sidecar.proxy.error_forms.caller import caller_of, form_of
+from sidecar.proxy.error_forms.caller import caller_of
 from sidecar.proxy.error_forms.forms import Caller
 from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES
 from sidecar.proxy.http1 import serializer
@@ -146,9 +146,8 @@ class RequestBody:
 
     def caller(self, *, in_stream: bool = False) -> Caller:
         """Return what an error has to match of this request; see `caller_of`."""
-        head = self._request.head
-        form = form_of(head.method, head.path, head.headers)
-        return caller_of(form, self._first, self._last if self.done else b"", in_stream=in_stream)
+        last = self._last if self.done else b""
+        return caller_of(self._request.head, self._first, last, in_stream=in_stream)
 
     def close(self) -> None:
         """Read no more, and free the buffered bytes."""

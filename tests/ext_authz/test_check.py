@@ -278,3 +278,14 @@ async def test_the_mark_of_a_test_is_recorded_and_changes_no_decision(adapter):
         assert (await servers.ask(adapter, Request(headers=mark))).verdict == "permit"
         [(_, head, _)] = servers.world.recorder.decisions
     assert dict(head.annotations)["test-request"] == "bench"
+
+
+async def test_a_denial_has_the_form_of_the_clients_protocol(adapter):
+    async with answering() as servers:
+        servers.world.hold()
+        call = Request(target=b"/mcp", headers=JSON, body=b'{"params":{},"jsonrpc":"2.0","id":7}')
+        reply = await servers.ask(adapter, call)
+        assert (reply.verdict, reply.headers[b"content-type"]) == ("EG801", b"application/json")
+        assert (reply.problem["id"], reply.problem["error"]["code"]) == (7, 403)
+        refused = await servers.ask(adapter, Request(target=b"/api/chat?%"))
+        assert "EG001" in refused.problem["error"]

@@ -565,6 +565,7 @@ async def test_a_stalled_stream_is_cut() -> None:
         client, _ = await streaming(world)
         assert await client.chunk() == b"data: 1\n\n"
         world.clock.move(1000)
+        assert b"EG022" in await client.chunk()
         assert await client.ended() == b""
         assert world.observer.ends == [("failed", Reason.UPSTREAM_TIMEOUT, 200)]
 

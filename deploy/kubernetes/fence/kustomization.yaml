@@ -19,6 +19,7 @@ configMapGenerator:
       - ../../../sidecar/fence/asgi.py
       - ../../../sidecar/fence/check.py
       - ../../../sidecar/fence/guard.py
+      - ../../../sidecar/fence/protocols.py
   - name: epochgate-fenced
     files: [fenced.py]
 generatorOptions: {disableNameSuffixHash: true}

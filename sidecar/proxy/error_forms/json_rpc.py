@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from sidecar.proxy.error_forms.forms import RequestId
+from sidecar.fence.protocols import RequestId
 
 EDGE_BYTES: Final = 192  # room for `jsonrpc`, `method` and a UUID
 

@@ -171,7 +171,7 @@ BREAKAGES = (
     Breakage("available_status", "probe-missing", "/livez answered 404",
              "telemetry/status_port.py", '("/livez", livez),', ""),
     Breakage("unrouted_request", "code-missing", "another code",
-             "proxy/error_forms/forms.py", '"code": code', '"code": None'),
+             "fence/protocols.py", '"code": error.code, "param"', '"code": None, "param"'),
     Breakage("refused_methods", "trace-accepted", "TRACE got 403",
              "proxy/http1/request_parser.py", "if method not in METHODS:", "if False:"),
     Breakage("verified_log", "records-not-linked", "prev is not the digest",
