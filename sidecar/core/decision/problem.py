@@ -23,6 +23,10 @@ class Problem:
     retryable: bool | None = None
 
 
+_REROUTED = "a new route table leads the path to another upstream"
+REROUTED = Problem(_REROUTED, hint=_REROUTED, retryable=True)  # of a running request
+
+
 def of_unrouted_path(routes: RouteTable, path: bytes) -> Problem | None:
     """Return why no route takes a path, if one would take it but for its special characters."""
     problem = of_special_path(path, "route")

@@ -10,10 +10,13 @@
 import errno
 import os
 
+from sidecar.config.sections import Timeouts
 from sidecar.core.decision.problem import Problem
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.upstream.connection import RESENDABLE_METHODS
+from sidecar.proxy.http1.response_parser import ResponseHead
+from sidecar.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
 
 CLOSED_AT_ONCE = "the upstream accepted connections, but closed them before the request was sent"
 
@@ -32,30 +35,45 @@ def unreachable(address: Address, detail: str) -> Problem:
     return Problem(detail, address.text)
 
 
-def invalid(address: Address, error: ProtocolError) -> Problem:
+def invalid(upstream: UpstreamConnection | None, error: ProtocolError) -> Problem:
     """Return the problem of a response that the gate refuses."""
     # The decoder of chunks also reads requests, and raises their reasons.
     where = "" if error.reason is Reason.UPSTREAM_INVALID else "the chunked body is invalid: "
-    return Problem(where + error.detail, address.text, retryable=False)
+    return Problem(where + error.detail, _address(upstream), retryable=False)
 
 
-def closed(address: Address, *, has_answered: bool, has_head: bool, clean: bool) -> Problem:
+def closed(
+    upstream: UpstreamConnection | None, response: ResponseHead | None, *, clean: bool
+) -> Problem:
     """Return the problem of a connection that ended before the response was complete."""
-    if has_head:
+    if response is not None:
         when = "before the end of the response body"
+    elif upstream is not None and upstream.answered:
+        when = "before the end of the response head"
     else:
-        when = "before the end of the response head" if has_answered else "without a response"
-    return Problem(
-        f"the upstream {'closed' if clean else 'reset'} the connection {when}", address.text
-    )
+        when = "without a response"
+    verb = "closed" if clean else "reset"
+    return Problem(f"the upstream {verb} the connection {when}", _address(upstream))
 
 
-def timed_out(address: Address, method: bytes, key: str, limit_ms: int) -> Problem:
-    """Return the problem of an upstream that took longer than the limit `timeouts.KEY`."""
-    what = {
-        "response": "the response did not begin within",
-        "stream": "the response paused for longer than",
-        "total": "the response was not complete within",
-    }[key]
-    detail = f"{what} timeouts.{key} ({limit_ms} ms)"
-    return Problem(detail, address.text, retryable=method in RESENDABLE_METHODS)
+def timed_out(
+    upstream: UpstreamConnection | None,
+    request: RequestHead,
+    response: ResponseHead | None,
+    timeouts: Timeouts,
+    *,
+    is_total: bool,
+) -> Problem:
+    """Return the problem of an upstream that took too long; `is_total`: for `timeouts.total`."""
+    if is_total:
+        detail = f"the response was not complete within timeouts.total ({timeouts.total_ms} ms)"
+    elif response is None:
+        detail = f"the response did not begin within timeouts.response ({timeouts.response_ms} ms)"
+    else:
+        detail = f"the response paused for longer than timeouts.stream ({timeouts.stream_ms} ms)"
+    is_harmless = request.method in RESENDABLE_METHODS and not request.has_body
+    return Problem(detail, _address(upstream), retryable=is_harmless)
+
+
+def _address(upstream: UpstreamConnection | None) -> str:
+    return "" if upstream is None else upstream.address.text
