@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import re
 from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -50,7 +51,7 @@ class GateFleet(Fleet):
         spec["upstreams"] = dict.fromkeys(spec["upstreams"], f"{HOST}:{port}")
         self.write("routes", "RouteTable", spec)
         before = 0 if self.gate.has_ended else self.state()["epoch"]["seq"]
-        self.command(*self.issue_command(str(file), "--reason", file.stem))
+        self._issue(file)
         if self.gate.has_ended:
             self.authority.start()
             self.gate.start()
@@ -58,6 +59,13 @@ class GateFleet(Fleet):
         self._wait("the epoch", lambda now: now["state"] == "running" and _seq(now) > before)
         self._served = (policy, port)
         return self.gate.url
+
+    def _issue(self, file):
+        """Issue an epoch. The command names the parts of the last one that it would remove."""
+        issue = self.issue_command(str(file), "--reason", file.stem)
+        if (first := self.run(*issue)).status:
+            removed = re.findall(r"--remove (\S+)", first.err)
+            self.command(*issue, *(f"--remove={name}" for name in removed))
 
     def halt(self):
         """Close the gate (EG901), which cuts running responses."""
