@@ -33,7 +33,12 @@ from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.proxy.context import CONNECT_ATTEMPTS_MAX, Outcome
 from sidecar.proxy.exchange_end import RecordedExchange
 from sidecar.proxy.http1 import serializer
+from sidecar.proxy.upstream import failures
 from sidecar.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
+
+
+def _address_of(decision: Permit | Exempt) -> Address:
+    return decision.upstream if isinstance(decision, Exempt) else decision.route.upstream
 
 
 class Exchange(RecordedExchange):
@@ -139,20 +144,17 @@ class Exchange(RecordedExchange):
         """Reply that the upstream is unreachable, or why the gate has closed meanwhile."""
         context = self._context
         now = context.clock()
-        if self._decision is not None:
-            self._send_local_reply(
-                Denial(Reason.UPSTREAM_UNREACHABLE, context.gate.snapshot), now, "failed"
-            )
-            return
-        decision = context.decide(self._request.head, self._connection.destination, now)
-        if isinstance(decision, Exempt):
-            self._send_local_reply(
-                Denial(Reason.UPSTREAM_UNREACHABLE, context.gate.snapshot), now, "failed"
-            )
-        elif isinstance(decision, Denial):
+        head, destination = self._request.head, self._connection.destination
+        decision = self._decision or context.decide(head, destination, now)
+        if isinstance(decision, Denial):
             self._deny(decision, now)
+            return
+        problem = context.pool.problem(_address_of(decision))
+        why = Denial(Reason.UPSTREAM_UNREACHABLE, context.gate.snapshot, None, None, problem)
+        if self._decision is None and isinstance(decision, Permit):
+            self._deny(why, now, "failed")
         else:
-            self._deny(Denial(Reason.UPSTREAM_UNREACHABLE, decision.snapshot), now, "failed")
+            self._send_local_reply(why, now, "failed")
 
     def request_data(self, end: Outcome = "cut") -> None:
         """Forward more of the request body, after the client sent or the upstream read some."""
@@ -287,8 +289,10 @@ class Exchange(RecordedExchange):
                     self._first_byte_ns = now.boot - self._started_ns
                     own_headers = self._context.response_headers(self._decision, self._decision_id)
                     relayed += response.begin(own_headers, keep=self._can_keep_alive())
-        except ProtocolError:
-            self._fail(Reason.UPSTREAM_INVALID, now)
+        except ProtocolError as error:
+            self._fail_upstream(
+                Reason.UPSTREAM_INVALID, failures.invalid(self._upstream, error), now
+            )
             return
         if relayed:
             self._connection.write(relayed)
@@ -303,19 +307,20 @@ class Exchange(RecordedExchange):
             return
         last = self._response.end() if clean else None
         if last is None:
-            self._fail_or_resend(now)
+            self._fail_or_resend(now, clean=clean)
         else:
             self._connection.write(last)
             self._complete(now)
 
-    def _fail_or_resend(self, now: Now) -> None:
+    def _fail_or_resend(self, now: Now, *, clean: bool) -> None:
         # An upstream may close an idle connection just when it is used again. If a new connection
         # closes without a response, the request itself may be the cause, so it is not resent.
         upstream = self._upstream
         idle = upstream is not None and upstream.requests > 1 and not upstream.answered
         head = self._request.head
         if upstream is None or not idle or head.method not in RESENDABLE_METHODS or head.has_body:
-            self._fail(Reason.UPSTREAM_INVALID, now)
+            problem = failures.closed(upstream, self._response.head, clean=clean)
+            self._fail_upstream(Reason.UPSTREAM_INVALID, problem, now)
             return
         self._was_resent, self.sent = True, False
         self._connection.deadline = self._total_deadline
@@ -362,7 +367,11 @@ class Exchange(RecordedExchange):
         elif self._connection.write_full and not 0 < self._total_deadline <= now.boot:
             self._set_deadline(now)  # the client reads slowly, which `min_data_rate.py` limits
         else:
-            self._fail(Reason.UPSTREAM_TIMEOUT, now)
+            problem = failures.timed_out(
+                self._upstream, self._request.head, self._response.head, self._context.timeouts,
+                is_total=0 < self._total_deadline <= now.boot,
+            )  # fmt: skip
+            self._fail_upstream(Reason.UPSTREAM_TIMEOUT, problem, now)
 
     def recheck(self, now: Now, end: Outcome = "cut") -> bool:
         """Return whether the exchange is still permitted; if not, cut it with the outcome `end`."""

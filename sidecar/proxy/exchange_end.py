@@ -6,6 +6,7 @@
 """
 
 from sidecar.core.decision.gate import Denial, Exempt, Permit
+from sidecar.core.decision.problem import REROUTED, Problem
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
 from sidecar.proxy import local_reply, mirror
@@ -100,7 +101,11 @@ class RecordedExchange:
         upstream = self._upstream
         if reason is Reason.LEASE_EXPIRED and upstream and upstream.has_unobserved_writes:
             end = "late"  # some bytes may have left after the lease had expired
-        self._fail(reason, now, end, self._last_event(Denial(reason, context.gate.snapshot), now))
+        snapshot, path = context.gate.snapshot, self._request.head.path
+        is_rerouted = reason is Reason.ROUTE_UNKNOWN and snapshot.routes.match(path) is not None
+        problem = REROUTED if is_rerouted else None
+        last = self._last_event(Denial(reason, snapshot, None, None, problem), now)
+        self._fail(reason, now, end, last, problem)
 
     def _last_event(self, why: Denial, now: Now) -> bytes:
         """Return the chunk that tells the client of a stream why it ends, or b"" if none can."""
@@ -113,19 +118,35 @@ class RecordedExchange:
         )
         return self._response.encode_error_event(event) or b""
 
-    def _fail(self, reason: Reason, now: Now, end: Outcome = "failed", last: bytes = b"") -> None:
+    def _fail(
+        self,
+        reason: Reason,
+        now: Now,
+        end: Outcome = "failed",
+        last: bytes = b"",
+        problem: Problem | None = None,
+    ) -> None:
         self._connection.drop_upstream()
         head = self._response.head
+        why = Denial(reason, self._context.gate.snapshot, None, None, problem)
         if head is None:
-            self._send_local_reply(Denial(reason, self._context.gate.snapshot), now, end)
+            self._send_local_reply(why, now, end)
             return
         if reason in UPSTREAM_REASONS:
-            last = self._last_event(Denial(reason, self._context.gate.snapshot), now)
+            last = self._last_event(why, now)
         if last:
             self._connection.write(last)
         else:
             self._connection.reset()
         self._end(end, reason, head.status, now, keep=False)
+        self._report_failure(why, now)
+
+    def _fail_upstream(self, reason: Reason, problem: Problem, now: Now) -> None:
+        self._fail(reason, now, "failed", b"", problem)
+
+    def _report_failure(self, why: Denial, now: Now) -> None:
+        is_permit = type(self._decision) is Permit
+        self._context.report_failure(why, self._decision_id, now, is_permit=is_permit)
 
     def _deny(self, decision: Denial, now: Now, outcome: Outcome = "deny") -> None:
         # With a decision ID, the reply is the outcome of the recorded decision.
@@ -149,6 +170,7 @@ class RecordedExchange:
         )
         counted_as: Outcome = "mirrored" if context.inbound.is_mirror else outcome
         self._end(counted_as, why.reason, why.reason.status, now, keep=keep)
+        self._report_failure(why, now)
 
     def _end(
         self, outcome: Outcome, reason: Reason | None, status: int, now: Now, *, keep: bool
