@@ -86,8 +86,6 @@ def run_all(installed):
 
 def main():
     options = parse_options()
-    for number in (signal.SIGINT, signal.SIGTERM):  # children would inherit an ignored SIGINT
-        signal.signal(number, signal.default_int_handler)
     named = [ENTRIES[name] for name in dict.fromkeys(options.names or ENTRIES)]
     chosen = [entry for entry in named if not (options.small and entry.is_large)]
     if left_out := [entry.name for entry in named if entry not in chosen]:
@@ -102,4 +100,6 @@ def main():
 
 
 if __name__ == "__main__":
+    for number in (signal.SIGINT, signal.SIGTERM):  # children would inherit an ignored SIGINT
+        signal.signal(number, signal.default_int_handler)
     main()

@@ -26,8 +26,8 @@ SECTIONS = {
             "The service is a stand-in that speaks the protocol of the client, or a real server "
             "where a note says so. *Our message* is a text such as `Denied by epochgate: ... "
             "(EG901)`, with the [reason code](reasons.md). Each client also makes a call that the "
-            "policy denies (status 403), and reports it in the same way as the closed gate "
-            "(status 503)."
+            "policy denies (status 403). It reports this in the same way as the closed gate "
+            "(status 503), unless the table names another error for 403."
         ),
     ),
     "server": ("Servers", "These servers ran behind the gate."),
