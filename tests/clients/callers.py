@@ -8,7 +8,6 @@ from pathlib import Path
 from tests.clients.conversation import Report, conversation, go_through
 from tests.clients.entry import Entry, Row
 from tests.clients.environments import Built, MissingProgramError, Python, program
-from tests.clients.mcp_service import mcp_service
 from tests.clients.stand_in import stand_in
 
 PROGRAMS = Path(__file__).parent / "programs"
@@ -100,6 +99,13 @@ def _browser(environment):
         return _python("browser", "chromium")(environment)
 
 
+def _mcp_service():
+    # The import takes a second, which each process that only collects the tests would spend.
+    from tests.clients.mcp_service import mcp_service  # noqa: PLC0415
+
+    return mcp_service()
+
+
 def _sdk(name, requirement, **expected):
     return Caller(environment=Python(name, (requirement,)), start=_python(name), **expected)
 
@@ -127,7 +133,7 @@ HUGGINGFACE = _sdk(
 )  # fmt: skip
 MCP = _sdk(
     "mcp", "mcp==2.4.1", title="MCP SDK, newest revision", policy="mcp", arguments=("auto",),
-    permitted="tool call with progress", service=mcp_service, **_always("MCPError"),
+    permitted="tool call with progress", service=_mcp_service, **_always("MCPError"),
     note="The service is a real server of the same SDK. One client lasts through all steps.",
 )  # fmt: skip
 GO_HTTP = Caller(

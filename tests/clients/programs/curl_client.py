@@ -1,7 +1,7 @@
 """curl."""
 
 import json
-from subprocess import check_output
+from subprocess import PIPE, Popen, check_output
 
 from steps import URL, ReportedError, follow, messages
 
@@ -13,9 +13,7 @@ def post(word, path="/v1/chat/completions"):
     options = ["--header", "Content-Type: application/json", "--data", body]
     command = [*CURL, *options, "--write-out", "%{stderr}%{http_code}", URL + path]
     received = ""
-    with subprocess.Popen(
-        command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    ) as curl:
+    with Popen(command, stdout=PIPE, stderr=PIPE, text=True) as curl:
         for line in curl.stdout:
             received += line
             yield line
