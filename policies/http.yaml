@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
 # Any HTTP service. This policy permits every request while the gate is open, including requests for
-# administrative paths. Replace the rule by rules for the paths that your clients need.
+# administrative paths. Replace the rules by rules for the paths that your clients need.
 apiVersion: epochgate.io/v1alpha1
 kind: GatePolicy
 metadata: {name: http}

@@ -1,6 +1,6 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
-# Any service with the Open Inference Protocol (KServe V2) over HTTP, such as Triton.
-# gRPC is not forwarded.
+# Any service with the Open Inference Protocol (KServe V2) over HTTP, with its extensions for
+# streams and generation. gRPC is not forwarded.
 apiVersion: epochgate.io/v1alpha1
 kind: GatePolicy
 metadata: {name: kserve-v2}
@@ -21,12 +21,20 @@ spec:
     - name: permit-inference
       action: permit
       methods: [POST]
-      paths: [/v2/models/*/infer, /v2/models/*/versions/*/infer]
+      paths:
+        - /v2/models/*/infer
+        - /v2/models/*/versions/*/infer
+        - /v2/models/*/infer_stream
+        - /v2/models/*/versions/*/infer_stream
+        - /v2/models/*/generate
+        - /v2/models/*/versions/*/generate
+        - /v2/models/*/generate_stream
+        - /v2/models/*/versions/*/generate_stream
       inFlight: cut
     - name: permit-server-metadata
       action: permit
       methods: [GET, HEAD]
-      paths: [/v2]
+      paths: [/v2, /v2/models]
     - name: permit-model-metadata
       action: permit
       methods: [GET, HEAD]
@@ -35,3 +43,9 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/v2/models/*/ready, /v2/models/*/versions/*/ready]
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/v2, /v2/models, /v2/models/**]

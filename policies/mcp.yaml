@@ -1,7 +1,8 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
-# An MCP server with the transport "Streamable HTTP" (revision 2025-03-26 or newer). Its endpoint
-# /mcp accepts POST for messages, GET for a stream, and DELETE to end a session. The endpoints of
-# the older transport (/sse, /messages) have no route.
+# An MCP server with the transport "Streamable HTTP" (revision 2025-03-26 to 2026-07-28). Its
+# endpoint /mcp accepts POST for messages. Before revision 2026-07-28, it also accepts GET for a
+# stream, and DELETE to end a session. The endpoints of the older transport (/sse, /messages) have
+# no route.
 #
 # The policy does not read the body of a message, which names the tool and its arguments.
 apiVersion: epochgate.io/v1alpha1
@@ -25,16 +26,16 @@ spec:
         - name: accepts-both
           expression: variables.accept.contains('application/json') && variables.accept.contains('text/event-stream')
           message: accept must list application/json and text/event-stream
-    # If your server has no sessions, remove the validation.
+    # Clients also ask a server without sessions for a stream, and expect its own answer.
     - name: permit-stream
       action: permit
       methods: [GET]
       paths: [/mcp]
       inFlight: cut
       validations:
-        - name: stream-of-a-session
-          expression: variables.session != '' && variables.accept.contains('text/event-stream')
-          message: a stream needs mcp-session-id, and accept with text/event-stream
+        - name: accepts-events
+          expression: variables.accept.contains('text/event-stream')
+          message: accept must list text/event-stream
     - name: permit-end
       action: permit
       methods: [DELETE]
@@ -48,6 +49,14 @@ spec:
       action: permit
       methods: [GET]
       paths: [/.well-known/oauth-protected-resource, /.well-known/oauth-protected-resource/mcp]
+    # A CORS preflight passes only if the validation known-origin accepts its origin.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths:
+        - /mcp
+        - /.well-known/oauth-protected-resource
+        - /.well-known/oauth-protected-resource/mcp
   validations:
     # Prevents DNS rebinding: web pages that reach this server under a name of their own. Clients
     # other than browsers send no Origin header. Add the origins of your own pages here.
@@ -59,7 +68,8 @@ spec:
     - name: known-revision
       expression: |-
         !('mcp-protocol-version' in request.headers)
-          || request.headers['mcp-protocol-version'] in ['2025-03-26', '2025-06-18', '2025-11-25', '2026-07-28']
+          || request.headers['mcp-protocol-version'] in
+            ['2024-11-05', '2025-03-26', '2025-06-18', '2025-11-25', '2026-07-28']
       message: mcp-protocol-version is not known here
     # Several headers of one name are joined by commas. The server might use one of the sessions,
     # and its log another.

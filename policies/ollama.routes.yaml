@@ -6,7 +6,7 @@ spec:
   upstreams:
     model: "127.0.0.1:11434"
   routes:
-    - {name: native, paths: [/api/*, /api/blobs/*], upstream: model}
+    - {name: native, paths: [/api/**], upstream: model}
     - {name: openai, paths: [/v1/**], upstream: model}
   # The target / only tells that Ollama is running.
   exempt:

@@ -1,5 +1,5 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
-# Ollama: inference through its own API and the OpenAI-compatible one, and the list of models.
+# Ollama: inference through its own API and those of OpenAI and Anthropic, and the list of models.
 #
 # Ollama has no authentication, so anybody who reaches its port could replace its models. This
 # policy denies all changes of models; pull them when you build the image or the volume.
@@ -12,6 +12,17 @@ spec:
     - name: deny-model-changes
       action: deny
       paths: [/api/create, /api/copy, /api/delete, /api/pull, /api/push, /api/blobs/**]
+    # These routes use the server's account at ollama.com, or send requests to other servers.
+    - name: deny-cloud
+      action: deny
+      paths:
+        - /api/me
+        - /api/signout
+        - /api/balance
+        - /api/usage
+        - /api/user/**
+        - /api/experimental/**
+        - /api/codex/**
 
     - name: permit-inference
       action: permit
@@ -24,6 +35,11 @@ spec:
         - /v1/chat/completions
         - /v1/completions
         - /v1/embeddings
+        - /v1/responses
+        - /v1/responses/compact
+        - /v1/messages
+        - /v1/systemone
+        - /v1/audio/transcriptions
       inFlight: cut
       validations:
         # With less time left, the response might be cut off before its first token.
@@ -38,11 +54,28 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/api/tags, /api/ps, /v1/models, /v1/models/*]
+    # A CORS preflight passes only if the validation no-web-pages accepts its origin.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/api/*, /v1/**]
   validations:
-    # Prevents DNS rebinding: web pages that reach this port under a name of their own. Browsers
-    # then send an Origin header. Add the origins of your own pages here.
+    # Browsers mark most requests of web pages with one of these headers. To admit your own page,
+    # put `request.headers['origin'] == 'https://chat.example.com' ||` before the expression, and
+    # set OLLAMA_ORIGINS.
     - name: no-web-pages
-      expression: "!('origin' in request.headers)"
-      message: not from web pages
+      expression: |-
+        !('origin' in request.headers)
+          && (!('sec-fetch-site' in request.headers) || request.headers['sec-fetch-site'] == 'none')
+      message: not from web pages; the validation no-web-pages denies CORS requests
+    # Prevents DNS rebinding: a page that reaches this port under a public name of its own can send
+    # GET requests without the headers above. Addresses end with a digit or have no dot. Add the
+    # ends of your own host names to the first list.
+    - name: local-host
+      expression: |-
+        ['.localhost', '.local', '.internal', '.svc'].exists(end, request.host.endsWith(end))
+          || ['0', '1', '2', '3', '4', '5', '6', '7', '8', '9'].exists(end, request.host.endsWith(end))
+          || !request.host.contains('.')
+      message: not under this host name; add it to the validation local-host
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

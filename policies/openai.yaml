@@ -43,11 +43,33 @@ spec:
         - /v1/completions
         - /v1/embeddings
         - /v1/responses
+        - /v1/responses/compact
+        - /v1/responses/input_tokens
+        - /v1/messages
+        - /v1/messages/count_tokens
+        - /v1/decisions
+        - /v1/systemone
+        - /v1/moderations
+        - /v1/images/*
         - /v1/score
         - /v1/rerank
         - /v1/audio/*
       inFlight: cut
+    - name: permit-responses
+      action: permit
+      methods: [GET]
+      paths: [/v1/responses/*, /v1/responses/*/input_items]
+    - name: permit-cancel
+      action: permit
+      methods: [POST]
+      paths: [/v1/responses/*/cancel]
     - name: permit-models
       action: permit
       methods: [GET, HEAD]
-      paths: [/v1/models, /v1/models/*]
+      paths: [/v1/models, /v1/models/**]
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/v1/**]

@@ -1,8 +1,7 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
 # Text Generation Inference: its own API and the OpenAI-compatible one.
 #
-# The API key of the server does not protect /invocations and /chat_tokenize. This policy denies
-# /invocations.
+# The API key of the server does not protect /chat_tokenize.
 apiVersion: epochgate.io/v1alpha1
 kind: GatePolicy
 metadata: {name: tgi}
@@ -12,17 +11,18 @@ spec:
     - name: deny-api-docs
       action: deny
       paths: [/docs, /docs/**, /api-doc/**]
-    # Other routes to the same inference, for two cloud platforms and for old clients. They are
-    # denied, so that the rules below see all inference requests.
+    # Other routes to the same inference, for two cloud platforms. They are denied, so that the
+    # rules below see all inference requests.
     - name: deny-side-doors
       action: deny
       methods: [POST]
-      paths: [/invocations, /vertex, /]
+      paths: [/invocations, /vertex]
 
+    # The clients huggingface_hub and text-generation send their requests to /.
     - name: permit-generation
       action: permit
       methods: [POST]
-      paths: [/generate, /generate_stream, /v1/chat/completions, /v1/completions]
+      paths: [/, /generate, /generate_stream, /v1/chat/completions, /v1/completions]
       inFlight: cut
       validations:
         # With less time left, the response might be cut off before its first token.
@@ -40,6 +40,12 @@ spec:
     - name: permit-model
       action: permit
       methods: [GET, HEAD]
-      paths: [/info, /v1/models]
+      paths: [/, /info, /v1/models]
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/, /generate, /generate_stream, /tokenize, /chat_tokenize, /info, /v1/**]
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

@@ -1,10 +1,11 @@
 # yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
 # vLLM: inference through its OpenAI-compatible API, without administrative routes.
 #
-# The API key of vLLM protects only paths below /v1, /v2 and /inference. Other routes need no key,
-# although some run inference (/invocations, /pooling) and others stop the engine (/pause). This
-# policy denies all of them. The deny rules give these denials a name. They also ensure that a
-# permit rule added below them cannot permit such a route by accident.
+# The API key of vLLM protects only paths below /v1, /v2, /inference and /cohere. Other routes need
+# no key, although some run inference (/invocations, /pooling) and others stop the engine (/pause).
+# This policy denies them, except those that count tokens or report health. The deny rules give
+# these denials a name. They also ensure that a permit rule added below them cannot permit such a
+# route by accident.
 apiVersion: epochgate.io/v1alpha1
 kind: GatePolicy
 metadata: {name: vllm}
@@ -13,7 +14,7 @@ spec:
   rules:
     - name: deny-adapters
       action: deny
-      paths: [/v1/load_lora_adapter, /v1/unload_lora_adapter]
+      paths: [/v1/load_lora_adapter, /v1/unload_lora_adapter, /adapters, /adapters/**]
     - name: deny-operations
       action: deny
       paths:
@@ -24,7 +25,16 @@ spec:
         - /scale_elastic_ep
         - /is_scaling_elastic_ep
         - /init_weight_transfer_engine
+        - /shutdown_weight_transfer_engine
+        - /start_weight_update
+        - /start_draft_weight_update
         - /update_weights
+        - /finish_weight_update
+        - /update_weight_version
+        - /weight_info
+        - /weight_checker
+        - /checkpoint/**
+        - /v1/fault_tolerance/**
         - /get_world_size
     # These routes exist only with VLLM_SERVER_DEV_MODE or a profiler, which are not for production.
     - name: deny-development
@@ -35,6 +45,7 @@ spec:
         - /reset_mm_cache
         - /reset_encoder_cache
         - /sleep
+        - /release_kv_cache_memory
         - /wake_up
         - /is_sleeping
         - /collective_rpc
@@ -42,9 +53,9 @@ spec:
         - /stop_profile
     - name: deny-internals
       action: deny
-      paths: [/load, /tokenizer_info, /docs, /docs/**, /redoc, /openapi.json]
+      paths: [/load, /kv_event_sources, /tokenizer_info, /docs, /docs/**, /redoc, /openapi.json]
     # Other routes to inference. They are denied, so that the rules below see all inference
-    # requests.
+    # requests. If you serve a model for /classify or /pooling, move this path to permit-inference.
     - name: deny-side-doors
       action: deny
       paths: [/invocations, /inference/**, /generative_scoring, /pooling, /classify, /score, /rerank]
@@ -54,11 +65,15 @@ spec:
       methods: [POST]
       paths:
         - /v1/chat/completions
+        - /v1/chat/completions/batch
         - /v1/completions
         - /v1/embeddings
         - /v1/responses
         - /v1/messages
         - /v1/messages/count_tokens
+        - /v1/decisions
+        - /v1/systemone
+        - /cohere/v2/chat
         - /v1/score
         - /v1/rerank
         - /v2/embed
@@ -71,10 +86,10 @@ spec:
         - name: lease-lasts
           expression: lease.remaining > duration('250ms')
           message: this gate is about to close; try another instance
-        # Queries are not recorded, and these routes need none.
+        # Queries are not recorded, and these routes need none. Anthropic's clients add beta=true.
         - name: no-query
-          expression: request.query == ''
-          message: these routes take no query
+          expression: request.query in ['', 'beta=true']
+          message: these routes take no query except beta=true
     - name: permit-responses
       action: permit
       methods: [GET]
@@ -91,6 +106,17 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/v1/models, /v1/models/*]
+    # This health check runs the model, so the route table does not exempt it.
+    - name: permit-probe
+      action: permit
+      methods: [GET]
+      paths: [/health_generate]
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/v1/**, /v2/*, /cohere/v2/chat, /tokenize, /detokenize]
   # Values from the headers of the trusted proxy; empty if it sent none.
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

@@ -9,6 +9,11 @@ spec:
   cases:
     - {name: infer, expect: {decision: permit, rule: permit-inference, route: model}}
     - {name: infer by version, given: {request: {path: /v2/models/resnet/versions/3/infer}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: infer a stream, given: {request: {path: /v2/models/resnet/infer_stream}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: generate, given: {request: {path: /v2/models/llama/generate}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: generate a stream, given: {request: {path: /v2/models/llama/versions/1/generate_stream}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: list of models, given: {request: {method: GET, path: /v2/models}}, expect: {decision: permit, rule: permit-server-metadata}}
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v2/models/resnet/infer, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
     - {name: server metadata, given: {request: {method: GET, path: /v2}}, expect: {decision: permit, rule: permit-server-metadata}}
     - {name: model metadata, given: {request: {method: GET, path: /v2/models/resnet}}, expect: {decision: permit, rule: permit-model-metadata}}
     - {name: metadata by version, given: {request: {method: GET, path: /v2/models/resnet/versions/3}}, expect: {decision: permit, rule: permit-model-metadata}}

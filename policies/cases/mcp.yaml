@@ -9,10 +9,12 @@ spec:
     request:
       method: POST
       path: /mcp
-      headers: [{name: Accept, value: "application/json, text/event-stream"}]
+      headers:
+        - {name: Accept, value: "application/json, text/event-stream"}
+        - {name: Mcp-Session-Id, value: 1868a90c-8f5a-4c3e}
       agent: planner
   cases:
-    - {name: initialize, expect: {decision: permit, rule: permit-message, route: mcp}}
+    - {name: initialize, given: {request: {headers: [{name: Accept, value: "application/json, text/event-stream"}]}}, expect: {decision: permit, rule: permit-message, route: mcp}}
     - name: call a tool
       given:
         request:
@@ -27,6 +29,8 @@ spec:
           headers:
             - {name: Accept, value: "application/json, text/event-stream"}
             - {name: MCP-Protocol-Version, value: "2026-07-28"}
+            - {name: Mcp-Method, value: tools/call}
+            - {name: Mcp-Name, value: add}
       expect: {decision: permit, rule: permit-message}
     - name: open a stream
       given:
@@ -90,9 +94,33 @@ spec:
       expect: {decision: deny, clause: one-session}
     - {name: a message without accept, given: {request: {headers: []}}, expect: {decision: deny, clause: accepts-both}}
     - {name: a message that accepts JSON only, given: {request: {headers: [{name: Accept, value: application/json}]}}, expect: {decision: deny, clause: accepts-both}}
-    - {name: a stream of no session, given: {request: {method: GET, headers: [{name: Accept, value: text/event-stream}]}}, expect: {decision: deny, clause: stream-of-a-session}}
-    - {name: end of no session, given: {request: {method: DELETE}}, expect: {decision: deny, clause: end-of-a-session}}
+    - {name: a stream of no session, given: {request: {method: GET, headers: [{name: Accept, value: text/event-stream}]}}, expect: {decision: permit, rule: permit-stream}}
+    - {name: a stream without accept, given: {request: {method: GET, headers: []}}, expect: {decision: deny, clause: accepts-events}}
+    - {name: end of no session, given: {request: {method: DELETE, headers: []}}, expect: {decision: deny, clause: end-of-a-session}}
     - {name: by PUT, given: {request: {method: PUT}}, expect: {decision: deny, reason: EG204}}
     - {name: the transport before, given: {request: {method: GET, path: /sse}}, expect: {decision: deny, reason: EG302}}
     - {name: attack by a trailing slash, given: {request: {path: /mcp/}}, expect: {decision: deny, reason: EG302}}
     - {name: call a tool without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://assistant.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+    - {name: a CORS preflight of another page, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, clause: known-origin}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: MCP SDK for Python
+      version: "2.4.1"
+      checked: source
+      source: mcp/server in the wheel on PyPI
+      permitted:
+        - GET,POST,DELETE /mcp
+        - GET,OPTIONS /.well-known/oauth-protected-resource/mcp
+      leftOut:
+        - reason: The transport of revision 2024-11-05.
+          operations:
+            - GET /sse
+            - POST /messages/
+        - reason: The optional authorization server. Give it a service of its own.
+          operations:
+            - GET /.well-known/oauth-authorization-server
+            - GET,POST /authorize
+            - POST /token
+            - POST /register
+            - POST /revoke

@@ -18,10 +18,13 @@ spec:
     - {name: transcription, given: {request: {path: /v1/audio/transcriptions}}, expect: {decision: permit, rule: permit-inference}}
     - {name: list of models, given: {request: {method: GET, path: /v1/models}}, expect: {decision: permit, rule: permit-models}}
     - {name: one model, given: {request: {method: GET, path: /v1/models/llama-3.1-8b}}, expect: {decision: permit, rule: permit-models}}
+    - {name: a model of an organisation, given: {request: {method: GET, path: /v1/models/Qwen/Qwen3-0.6B}}, expect: {decision: permit, rule: permit-models}}
+    - {name: messages of Anthropic's beta client, given: {request: {path: "/v1/messages?beta=true"}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: a response later, given: {request: {method: GET, path: /v1/responses/resp_1}}, expect: {decision: permit, rule: permit-responses}}
+    - {name: cancel a response, given: {request: {path: /v1/responses/resp_1/cancel}}, expect: {decision: permit, rule: permit-cancel}}
 
     # Other methods on the same paths.
     - {name: chat by GET, given: {request: {method: GET}}, expect: {decision: deny, reason: EG204}}
-    - {name: chat by OPTIONS, given: {request: {method: OPTIONS}}, expect: {decision: deny, reason: EG204}}
     - {name: models by DELETE, given: {request: {method: DELETE, path: /v1/models/llama}}, expect: {decision: deny, reason: EG204}}
 
     # Operator routes.
@@ -67,3 +70,26 @@ spec:
     # No lease: nothing else is looked at.
     - {name: chat without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: sleep without a lease, given: {request: {path: /sleep}, lease: none}, expect: {decision: deny, reason: EG905}}
+
+    # Browsers and WebSockets.
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+    - {name: a preflight for an operator route, given: {request: {method: OPTIONS, path: /v1/load_lora_adapter, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, rule: deny-lora}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: transformers serve
+      version: "5.27.1"
+      checked: source
+      source: transformers/cli/serving/server.py in the wheel on PyPI
+      permitted:
+        - POST /v1/chat/completions
+        - POST /v1/completions
+        - POST /v1/responses
+        - POST /v1/systemone
+        - POST /v1/audio/transcriptions
+        - GET,OPTIONS /v1/models
+        - GET /health
+      leftOut:
+        - reason: Changes models.
+          operations:
+            - POST /load_model
+            - POST /reset

@@ -9,6 +9,7 @@ spec:
   cases:
     - {name: generate, expect: {decision: permit, rule: permit-generation, route: model}}
     - {name: generate a stream, given: {request: {path: /generate_stream}}, expect: {decision: permit, rule: permit-generation}}
+    - {name: the route of huggingface_hub, given: {request: {path: /}}, expect: {decision: permit, rule: permit-generation}}
     - {name: chat, given: {request: {path: /v1/chat/completions}}, expect: {decision: permit, rule: permit-generation}}
     - {name: completions, given: {request: {path: /v1/completions}}, expect: {decision: permit, rule: permit-generation}}
     - {name: tokenize, given: {request: {path: /tokenize}}, expect: {decision: permit, rule: permit-tokens}}
@@ -19,7 +20,6 @@ spec:
     - {name: a generation at the end of a lease, given: {lease: {remaining: 250ms}}, expect: {decision: deny, reason: EG204, clause: lease-lasts}}
     - {name: a query, given: {request: {query: note=secret}}, expect: {decision: deny, clause: no-query}}
     - {name: generate by GET, given: {request: {method: GET}}, expect: {decision: deny, reason: EG204}}
-    - {name: the route of old clients, given: {request: {path: /}}, expect: {decision: deny, rule: deny-side-doors}}
     - {name: SageMaker's route, given: {request: {path: /invocations}}, expect: {decision: deny, rule: deny-side-doors}}
     - {name: Vertex's route, given: {request: {path: /vertex}}, expect: {decision: deny, rule: deny-side-doors}}
     - {name: interactive documentation, given: {request: {method: GET, path: /docs/index.html}}, expect: {decision: deny, rule: deny-api-docs}}
@@ -31,3 +31,33 @@ spec:
     - {name: metrics without a lease, given: {request: {method: GET, path: /metrics}, lease: none}, expect: {decision: exempt}}
     - {name: what the model is without a lease, given: {request: {method: GET, path: /info}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: generate without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /generate, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: Text Generation Inference
+      version: "3.2.3-dev0"
+      checked: source
+      source: router/src/server.rs at commit 5d14a7fe, without the optional features google and kserve
+      permitted:
+        - POST /
+        - POST /generate
+        - POST /generate_stream
+        - POST /v1/chat/completions
+        - POST /v1/completions
+        - POST /tokenize
+        - POST /chat_tokenize
+        - GET /
+        - GET /info
+        - GET /v1/models
+        - GET /health
+        - GET /ping
+        - GET /metrics
+      leftOut:
+        - reason: Another route to the same inference, for a cloud platform.
+          operations:
+            - POST /invocations
+            - POST /vertex
+        - reason: Pages that describe the API.
+          operations:
+            - GET /docs
+            - GET /api-doc/openapi.json

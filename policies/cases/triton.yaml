@@ -39,3 +39,54 @@ spec:
     - {name: live without a lease, given: {request: {method: GET, path: /v2/health/live}, lease: none}, expect: {decision: exempt}}
     - {name: metrics without a lease, given: {request: {method: GET, path: /metrics}, lease: none}, expect: {decision: exempt}}
     - {name: infer without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: Triton answers no CORS preflights, given: {request: {method: OPTIONS, path: /v2/models/resnet/infer, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, reason: EG204}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: Triton
+      version: "2.73.0"
+      checked: source
+      source: the patterns of src/http_server.cc, compared with those in the wheel tritonfrontend on PyPI
+      permitted:
+        - GET /v2
+        - GET /v2/health/live
+        - GET /v2/health/ready
+        - GET /v2/models/{model}
+        - GET /v2/models/{model}/versions/{version}
+        - GET /v2/models/{model}/ready
+        - GET /v2/models/{model}/versions/{version}/ready
+        - GET /v2/models/{model}/config
+        - GET /v2/models/{model}/versions/{version}/config
+        - GET /v2/models/{model}/stats
+        - GET /v2/models/{model}/versions/{version}/stats
+        - GET /v2/models/stats
+        - GET /metrics
+        - POST /v2/models/{model}/infer
+        - POST /v2/models/{model}/versions/{version}/infer
+        - POST /v2/models/{model}/generate
+        - POST /v2/models/{model}/versions/{version}/generate
+        - POST /v2/models/{model}/generate_stream
+        - POST /v2/models/{model}/versions/{version}/generate_stream
+      leftOut:
+        - reason: Manages models.
+          operations:
+            - POST /v2/repository/models/{model}/load
+            - POST /v2/repository/models/{model}/unload
+            - POST /v2/repository/index
+        - reason: Reads and writes the server's shared memory.
+          operations:
+            - GET /v2/systemsharedmemory/status
+            - GET /v2/systemsharedmemory/region/{name}/status
+            - POST /v2/systemsharedmemory/region/{name}/register
+            - POST /v2/systemsharedmemory/region/{name}/unregister
+            - POST /v2/systemsharedmemory/unregister
+            - GET /v2/cudasharedmemory/status
+            - GET /v2/cudasharedmemory/region/{name}/status
+            - POST /v2/cudasharedmemory/region/{name}/register
+            - POST /v2/cudasharedmemory/region/{name}/unregister
+            - POST /v2/cudasharedmemory/unregister
+        - reason: Debugging, and internals of the server.
+          operations:
+            - GET,POST /v2/logging
+            - GET,POST /v2/trace/setting
+            - GET,POST /v2/models/{model}/trace/setting
+            - GET,POST /v2/models/{model}/versions/{version}/trace/setting

@@ -13,6 +13,8 @@ spec:
     - {name: embeddings, given: {request: {path: /v1/embeddings}}, expect: {decision: permit, rule: permit-inference}}
     - {name: responses, given: {request: {path: /v1/responses}}, expect: {decision: permit, rule: permit-inference}}
     - {name: messages of Anthropic's interface, given: {request: {path: /v1/messages}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: messages of Anthropic's beta client, given: {request: {path: "/v1/messages?beta=true"}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: another query behind beta, given: {request: {path: "/v1/messages?beta=true&note=secret"}}, expect: {decision: deny, clause: no-query}}
     - {name: rerank of Cohere's interface, given: {request: {path: /v2/rerank}}, expect: {decision: permit, rule: permit-inference}}
     - {name: transcription, given: {request: {path: /v1/audio/transcriptions}}, expect: {decision: permit, rule: permit-inference}}
     - {name: a response later, given: {request: {method: GET, path: "/v1/responses/resp_1?stream=true"}}, expect: {decision: permit, rule: permit-responses}}
@@ -25,7 +27,7 @@ spec:
     - {name: just before it, given: {lease: {remaining: 251ms}}, expect: {decision: permit}}
     - {name: models do not need long, given: {request: {method: GET, path: /v1/models}, lease: {remaining: 1ms}}, expect: {decision: permit}}
     - {name: no lease left, given: {lease: {remaining: 0}}, expect: {decision: deny, reason: EG102}}
-    - {name: chat with a query, given: {request: {query: note=secret}}, expect: {decision: deny, clause: no-query, message: these routes take no query}}
+    - {name: chat with a query, given: {request: {query: note=secret}}, expect: {decision: deny, clause: no-query, message: these routes take no query except beta=true}}
     - {name: nobody says who asks, given: {request: {method: POST, model: "", agent: ""}}, expect: {decision: permit}}
 
     # Everything else.
@@ -46,3 +48,112 @@ spec:
     - {name: health without a lease, given: {request: {method: GET, path: /health}, lease: none}, expect: {decision: exempt}}
     - {name: metrics without a lease, given: {request: {method: GET, path: /metrics}, lease: none}, expect: {decision: exempt}}
     - {name: chat without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+
+    # Browsers and WebSockets.
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: vLLM
+      version: "0.35.0"
+      checked: source
+      source: vllm/entrypoints in the wheel on PyPI
+      permitted:
+        - POST /cohere/v2/chat
+        - POST /detokenize
+        - GET /health
+        - GET /health_generate
+        - GET /metrics
+        - GET /ping
+        - POST /tokenize
+        - POST /v1/audio/transcriptions
+        - POST /v1/audio/translations
+        - POST /v1/chat/completions
+        - POST /v1/chat/completions/batch
+        - POST /v1/completions
+        - POST /v1/decisions
+        - POST /v1/embeddings
+        - POST /v1/messages
+        - POST /v1/messages/count_tokens
+        - GET /v1/models
+        - POST /v1/rerank
+        - POST /v1/responses
+        - GET /v1/responses/{response_id}
+        - POST /v1/responses/{response_id}/cancel
+        - POST /v1/score
+        - POST /v1/systemone
+        - POST /v2/embed
+        - POST /v2/rerank
+        - GET /version
+      leftOut:
+        - reason: Pages that describe the API.
+          operations:
+            - GET /docs
+            - GET /openapi.json
+            - GET /redoc
+        - reason: Changes models.
+          operations:
+            - POST /checkpoint/prepare
+            - POST /checkpoint/restore
+            - GET /checkpoint/status
+            - POST /finish_weight_update
+            - POST /init_weight_transfer_engine
+            - POST /shutdown_weight_transfer_engine
+            - POST /start_draft_weight_update
+            - POST /start_weight_update
+            - POST /update_weight_version
+            - POST /update_weights
+            - POST /v1/load_lora_adapter
+            - POST /v1/unload_lora_adapter
+            - POST /weight_checker
+            - GET /weight_info
+        - reason: Runs code in the engine.
+          operations:
+            - POST /collective_rpc
+        - reason: Inference that vLLM's API key does not protect.
+          operations:
+            - POST /classify
+            - POST /generative_scoring
+            - POST /invocations
+            - POST /pooling
+            - POST /rerank
+            - POST /score
+        - reason: Steps of disaggregated serving, which its other parts call.
+          operations:
+            - POST /cohere/v2/chat/render
+            - POST /inference/v1/abort_requests
+            - POST /inference/v1/generate
+            - POST /v1/chat/completions/derender
+            - POST /v1/chat/completions/render
+            - POST /v1/completions/derender
+            - POST /v1/completions/render
+            - POST /v1/messages/render
+            - POST /v1/responses/render
+        - reason: Debugging, and internals of the server.
+          operations:
+            - GET /kv_event_sources
+            - GET /load
+            - GET /server_info
+            - POST /start_profile
+            - POST /stop_profile
+            - GET /tokenizer_info
+        - reason: SageMaker's health check; use GET.
+          operations:
+            - POST /ping
+        - reason: Administration of the server.
+          operations:
+            - POST /abort_requests
+            - GET /get_world_size
+            - GET /is_paused
+            - POST /is_scaling_elastic_ep
+            - GET /is_sleeping
+            - POST /pause
+            - POST /release_kv_cache_memory
+            - POST /reset_encoder_cache
+            - POST /reset_mm_cache
+            - POST /reset_prefix_cache
+            - POST /resume
+            - POST /scale_elastic_ep
+            - POST /sleep
+            - POST /v1/fault_tolerance/apply
+            - GET /v1/fault_tolerance/status
+            - POST /wake_up

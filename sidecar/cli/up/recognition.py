@@ -16,7 +16,12 @@ MAX_BYTES = 1024 * 1024
 _EVENT_LINES_MAX = 20
 # Some servers answer all paths alike. A status counts only if it differs from that of this path.
 _NO_SUCH_PATH = "/epochgate-probe"
-_PATHS = ("/v1/models", "/api/tags", "/v2/health/ready", "/v2", "/info", _NO_SUCH_PATH)
+_PATHS = (
+    "/v1/models", "/api/tags", "/v2/health/ready", "/v2", "/info", "/health/liveliness",
+    "/schema.json", _NO_SUCH_PATH,
+)  # fmt: skip
+_BY_MODEL_OWNER = {"vllm": "vllm", "sglang": "sglang", "llamacpp": "llama-cpp"}
+_SERVER_NAMES = ("triton", "kserve", "mlserver")  # in the answer to /v2; also names of policies
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,24 +34,29 @@ class _Response:
 def recognise(service: Address) -> str | None:
     """Return the name of the ready-made policy for a service, or None if none fits."""
     with ThreadPoolExecutor(len(_PATHS)) as pool:
-        models, tags, ready, server, info, other = pool.map(
+        models, tags, ready, server, info, alive, schema, other = pool.map(
             lambda path: _send(service, "GET", path, {}), _PATHS
         )
     listed = models.body.get("data")
     first = listed[0] if isinstance(listed, list) and listed else None
-    owner = first.get("owned_by") if isinstance(first, dict) else None
-    # llama.cpp imitates this path of Ollama, but has other health checks.
-    if isinstance(tags.body.get("models"), list) and owner != "llamacpp":
-        return "ollama"
-    if "router" in info.body and "model_id" in info.body:
-        return "tgi"
-    if isinstance(listed, list):
-        return "vllm" if owner == "vllm" else "openai"
-    if ready.status == HTTPStatus.OK != other.status or "extensions" in server.body:
-        return "triton" if server.body.get("name") == "triton" else "kserve-v2"
-    if models.status == HTTPStatus.UNAUTHORIZED != other.status:
-        return "openai"  # it wants an API key
-    return "mcp" if _is_mcp(service) else None
+    owner = str(first.get("owned_by")) if isinstance(first, dict) else ""
+    name = str(server.body.get("name"))
+    # The first sign counts, because many servers imitate the paths of Ollama and OpenAI.
+    signs = (
+        (_BY_MODEL_OWNER.get(owner), owner in _BY_MODEL_OWNER),
+        ("ollama", isinstance(tags.body.get("models"), list)),
+        ("tgi", "router" in info.body and "model_id" in info.body),
+        ("litellm", alive.status == HTTPStatus.OK != other.status),
+        ("openai", isinstance(listed, list)),
+        (
+            name if name in _SERVER_NAMES else "kserve-v2",
+            ready.status == HTTPStatus.OK != other.status or "extensions" in server.body,
+        ),
+        ("bentoml", schema.body.get("type") == "service" and "routes" in schema.body),
+        ("openai", models.status == HTTPStatus.UNAUTHORIZED != other.status),  # wants an API key
+    )
+    found = next((policy for policy, is_shown in signs if is_shown), None)
+    return found or ("mcp" if _is_mcp(service) else None)
 
 
 def _is_mcp(service: Address) -> bool:

@@ -42,7 +42,8 @@ def test_a_listed_operation_fails_if_the_policy_decides_otherwise(run):
     )
     assert result.exit_code == console.TESTS_FAILED
     assert failed(result) == [
-        "s: DELETE /v1/models/{model}", "s: WS /socket", "s: POST /v1/completions"
+        "s: DELETE /v1/models/{model}", "s: WS /socket", "s: POST /v1/completions",
+        "s: OPTIONS /v1/completions",
     ]  # fmt: skip
 
 

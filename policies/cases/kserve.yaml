@@ -1,0 +1,53 @@
+# yaml-language-server: $schema=../schemas/gatepolicytest.v1alpha1.json
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicyTest
+metadata: {name: kserve}
+spec:
+  policies: [../kserve.yaml]
+  routes: ../kserve.routes.yaml
+  defaults: {request: {method: POST, path: "/v1/models/iris:predict"}}
+  cases:
+    - {name: inference, expect: {decision: permit, rule: permit-inference}}
+    - {name: inference without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: health without a lease, given: {request: {method: GET, path: /}, lease: none}, expect: {decision: exempt}}
+    - {name: load a model, given: {request: {path: /v2/repository/models/iris/load}}, expect: {decision: deny, rule: deny-repository}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: KServe
+      version: "0.21.0"
+      checked: source
+      source: kserve/protocol/rest in the wheel on PyPI
+      permitted:
+        - GET /v2
+        - GET /v2/health/live
+        - GET /v2/health/ready
+        - GET /v2/models/{model}
+        - GET /v2/models/{model}/versions/{version}
+        - GET /v2/models/{model}/ready
+        - GET /v2/models/{model}/versions/{version}/ready
+        - GET /v2/models
+        - GET /
+        - GET /metrics
+        - GET /v1/models
+        - GET /v1/models/{model}
+        - GET /openai/v1/models
+        - GET /openai/v1/models/{model}
+        - GET /v1/timeseries/models
+        - POST /v2/models/{model}/infer
+        - POST /v2/models/{model}/versions/{version}/infer
+        - POST /v1/models/{model}:predict
+        - POST /v1/models/{model}:explain
+        - POST /openai/v1/chat/completions
+        - POST /openai/v1/completions
+        - POST /openai/v1/embeddings
+        - POST /openai/v1/rerank
+        - POST /v1/timeseries/forecast
+      leftOut:
+        - reason: Changes models.
+          operations:
+            - POST /v2/repository/models/{model}/load
+            - POST /v2/repository/models/{model}/unload
+        - reason: Pages that describe the API.
+          operations:
+            - GET /docs
+            - GET /openapi.json

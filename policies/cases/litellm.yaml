@@ -1,0 +1,315 @@
+# yaml-language-server: $schema=../schemas/gatepolicytest.v1alpha1.json
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicyTest
+metadata: {name: litellm}
+spec:
+  policies: [../litellm.yaml]
+  routes: ../litellm.routes.yaml
+  defaults: {request: {method: POST, path: /chat/completions}}
+  cases:
+    - {name: inference, expect: {decision: permit, rule: permit-inference}}
+    - {name: inference without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: health without a lease, given: {request: {method: GET, path: /health/readiness}, lease: none}, expect: {decision: exempt}}
+    - {name: chat of Azure's client, given: {request: {path: "/openai/deployments/small/chat/completions?api-version=1"}}, expect: {decision: permit, rule: permit-inference}}
+    - {name: attack by an MCP server named responses, given: {request: {method: GET, path: /responses/mcp}}, expect: {decision: deny, rule: deny-tools}}
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: LiteLLM
+      version: "1.114.2"
+      checked: source
+      source: litellm/proxy in the wheel on PyPI, without its separate control plane
+      permitted:
+        - POST /audio/speech
+        - POST /audio/transcriptions
+        - POST /chat/completions
+        - POST /completions
+        - POST /decisions
+        - POST /embeddings
+        - POST /extraction
+        - GET /health/liveliness
+        - GET /health/liveness
+        - GET /health/readiness
+        - POST /images/edits
+        - POST /images/generations
+        - GET /metrics/
+        - GET /models
+        - GET /models/{model_id}
+        - POST /moderations
+        - POST /ocr
+        - POST /openai/deployments/{model}/chat/completions
+        - POST /openai/deployments/{model}/completions
+        - POST /openai/deployments/{model}/embeddings
+        - POST /rerank
+        - POST /responses
+        - POST /responses/compact
+        - POST /responses/input_tokens
+        - GET,DELETE /responses/{response_id}
+        - POST /responses/{response_id}/cancel
+        - GET /responses/{response_id}/input_items
+        - POST /systemone
+        - POST /utils/token_counter
+        - POST /v1/audio/speech
+        - POST /v1/audio/transcriptions
+        - POST /v1/chat/completions
+        - POST /v1/completions
+        - POST /v1/decisions
+        - POST /v1/embeddings
+        - POST /v1/extraction
+        - POST /v1/images/edits
+        - POST /v1/images/generations
+        - POST /v1/messages
+        - POST /v1/messages/count_tokens
+        - GET /v1/models
+        - GET /v1/models/{model_id}
+        - POST /v1/moderations
+        - POST /v1/ocr
+        - POST /v1/rerank
+        - POST /v1/responses
+        - POST /v1/responses/compact
+        - POST /v1/responses/input_tokens
+        - GET,DELETE /v1/responses/{response_id}
+        - POST /v1/responses/{response_id}/cancel
+        - GET /v1/responses/{response_id}/input_items
+        - POST /v1/systemone
+        - POST /v1beta/models/{model_name}:countTokens
+        - POST /v1beta/models/{model_name}:generateContent
+        - POST /v1beta/models/{model_name}:streamGenerateContent
+        - POST /v2/rerank
+      leftOut:
+        - reason: Lets a client talk to the provider directly.
+          operations:
+            - POST /live/**
+            - POST /realtime/**
+            - POST /v1/live/**
+            - POST /v1/realtime/**
+        - reason: Runs tools, agents or code.
+          operations:
+            - GET,POST /a2a/**
+            - GET /agent/**
+            - GET,POST,DELETE /containers/**
+            - GET,POST,DELETE /interactions/**
+            - GET,POST /mcp-rest/**
+            - ANY /mcp/**
+            - ANY /plugin-proxy/**
+            - GET,POST /search/**
+            - GET,POST,PUT,DELETE /search_tools/**
+            - GET,POST,PUT,DELETE /skill-hub/**
+            - ANY /toolset/{toolset_name}/mcp
+            - POST /v1/a2a/**
+            - GET,POST,PUT,PATCH,DELETE /v1/agents/**
+            - GET,POST,DELETE /v1/containers/**
+            - GET,POST,PUT,DELETE /v1/mcp/**
+            - GET,POST /v1/search/**
+            - GET,POST,DELETE /v1/skills/**
+            - GET,POST,PATCH /v1/workflows/**
+            - GET,POST,DELETE /v1beta/agents/**
+            - GET,POST,DELETE /v1beta/interactions/**
+            - GET /{mcp_server_name}/authorize
+            - ANY /{mcp_server_name}/mcp
+            - GET /{mcp_server_name}/mcp/{path}
+            - POST /{mcp_server_name}/register
+            - POST /{mcp_server_name}/token
+        - reason: Stores data or starts jobs at a provider, which the gate cannot stop.
+          operations:
+            - GET,POST,DELETE /assistants/**
+            - GET,POST /batches/**
+            - GET,POST,DELETE /files/**
+            - GET,POST /fine_tuning/**
+            - POST /rag/**
+            - GET,POST /threads/**
+            - GET,POST,DELETE /v1/assistants/**
+            - GET,POST /v1/batches/**
+            - GET,POST,DELETE /v1/evals/**
+            - GET,POST,DELETE /v1/files/**
+            - GET,POST /v1/fine_tuning/**
+            - GET,POST /v1/indexes
+            - GET,POST,PUT,DELETE /v1/memory/**
+            - POST /v1/rag/**
+            - GET,POST /v1/threads/**
+            - GET /v1/vector_store/list
+            - GET,POST,DELETE /v1/vector_stores/**
+            - GET,POST /v1/videos/**
+            - GET,POST /vector_store/**
+            - GET,POST,DELETE /vector_stores/**
+            - GET,POST /videos/**
+            - GET,POST /{provider}/v1/batches
+            - GET /{provider}/v1/batches/{batch_id:path}
+            - POST /{provider}/v1/batches/{batch_id:path}/cancel
+            - GET,POST /{provider}/v1/files
+            - GET,DELETE /{provider}/v1/files/{file_id:path}
+            - GET /{provider}/v1/files/{file_id:path}/content
+        - reason: Another path for inference that is permitted above.
+          operations:
+            - GET,POST /claude_code_gateway/**
+            - GET,POST,PUT,PATCH,DELETE /cursor/**
+            - POST /engines/**
+            - POST /models/{model_name:path}:countTokens
+            - POST /models/{model_name:path}:generateContent
+            - POST /models/{model_name:path}:streamGenerateContent
+            - POST /openai/deployments/{model}/images/edits
+            - POST /openai/deployments/{model}/images/generations
+            - GET,POST,DELETE /openai/v1/**
+            - POST /queue/chat/completions
+        - reason: Passes requests on to a provider.
+          operations:
+            - GET,POST,PUT,PATCH,DELETE /anthropic/**
+            - GET,POST,PUT,PATCH,DELETE /assemblyai/**
+            - GET,POST,PUT,PATCH,DELETE /azure/**
+            - GET,POST,PUT,PATCH,DELETE /azure_ai/**
+            - GET,POST,PUT,PATCH,DELETE /azure_speech/**
+            - GET,POST /backend-api/codex/{endpoint}
+            - GET,POST,PUT,PATCH,DELETE /bedrock/**
+            - POST /bespoke/v1/systemone
+            - GET,POST,PUT,PATCH,DELETE /cohere/**
+            - POST /comprehendmedical/**
+            - POST /cursor-cli/**
+            - GET,POST,PUT,PATCH,DELETE /eu.assemblyai/**
+            - POST /eu_jev/v1/systemone
+            - GET,POST,PUT,PATCH,DELETE /fal_ai/**
+            - GET,POST,PUT,PATCH,DELETE /gemini/**
+            - GET,POST,PUT,PATCH,DELETE /gigachat/**
+            - GET,POST,PUT,PATCH,DELETE /langfuse/**
+            - POST /laya/v1/systemone
+            - GET,POST,PUT,PATCH,DELETE /milvus/**
+            - GET,POST,PUT,PATCH,DELETE /mistral/**
+            - GET,POST,PUT,PATCH,DELETE /nvidia_nim/**
+            - GET,POST,PUT,PATCH,DELETE /openai/{endpoint:path}
+            - GET,POST,PUT,PATCH,DELETE /openai_passthrough/**
+            - GET,POST,PUT,PATCH,DELETE /openrouter/**
+            - GET,HEAD,POST,PUT,PATCH,DELETE /opensearch/**
+            - GET,POST /tinyfish/**
+            - POST /transcribe/**
+            - GET,POST,PUT,PATCH,DELETE /vertex-ai/**
+            - GET,POST,PUT,PATCH,DELETE /vertex_ai/**
+            - GET,POST,PUT,PATCH,DELETE /vllm/**
+            - GET,POST,PUT,PATCH,DELETE /watsonx/**
+        - reason: Debugging, and internals of the server.
+          operations:
+            - GET,POST /debug/**
+            - GET /health
+            - GET /health/backlog
+            - GET,PATCH /health/deployment_warnings/**
+            - GET /health/drain
+            - GET /health/history
+            - GET /health/latest
+            - GET /health/license
+            - OPTIONS /health/liveliness
+            - OPTIONS /health/liveness
+            - OPTIONS /health/readiness
+            - GET /health/readiness/details
+            - GET /health/services
+            - GET /health/shared-status
+            - POST /health/test_connection
+            - POST /lazy/warm/{name}
+            - GET /memory-usage
+            - GET /memory-usage-in-mem-cache
+            - GET /memory-usage-in-mem-cache-items
+            - GET /otel-spans
+            - GET /routes
+            - GET /test
+            - POST /utils/dotprompt_json_converter
+            - GET /utils/model_info
+            - GET /utils/supported_openai_params
+            - POST /utils/test_policies_and_guardrails
+            - POST /utils/transform_request
+        - reason: Administration, sign-in and the web interface.
+          operations:
+            - GET /
+            - GET /.well-known/**
+            - GET /_next/{path}
+            - GET,POST,PUT,DELETE /access_group/**
+            - GET /active/callbacks
+            - GET /adaptive_router/state
+            - POST /add/allowed_ip
+            - GET /admin/{path}
+            - GET,PUT /alerting/**
+            - GET,PATCH /alerts/**
+            - GET,POST /api/**
+            - POST /apply_guardrail
+            - GET,POST /authorize/**
+            - GET,POST /auto_router/**
+            - GET,POST /budget/**
+            - GET,POST /cache/**
+            - GET /callback
+            - GET /callbacks/**
+            - GET,POST,PUT,DELETE /claude-code/**
+            - GET,POST,PUT,DELETE /cloudzero/**
+            - POST /compliance/**
+            - GET,POST,PATCH,DELETE /config/**
+            - GET,POST,DELETE /config_overrides/**
+            - GET,POST /coordination_redis/**
+            - POST /cost/**
+            - GET /cost_optimization/prompt_caching/requests
+            - GET,POST,PATCH,DELETE /credentials/**
+            - GET,POST /customer/**
+            - POST /delete/allowed_ip
+            - GET /enabled
+            - GET,POST /end_user/**
+            - GET,POST,DELETE /fallback/**
+            - GET /gateway/**
+            - GET /get/**
+            - GET /get_favicon
+            - GET /get_image
+            - GET /get_logo_url
+            - GET,POST /global/**
+            - GET,POST,PUT,PATCH,DELETE /guardrails/**
+            - POST /introspect
+            - GET,POST /invitation/**
+            - GET,POST /jwt/**
+            - GET,POST /key/**
+            - GET /litellm/.well-known/litellm-ui-config
+            - GET,POST /login/**
+            - GET,POST,PUT,PATCH,DELETE /management/**
+            - GET /model-insights/**
+            - GET,POST,PATCH /model/**
+            - GET,POST /model_group/**
+            - GET,POST /model_hub/**
+            - POST /moyai/**
+            - GET /oauth/client-metadata.json
+            - GET,POST /onboarding/**
+            - GET /openapi.json
+            - GET,POST,PATCH,DELETE /organization/**
+            - GET,POST,PUT,DELETE /policies/**
+            - GET,POST /policy/**
+            - GET,POST,PUT,PATCH,DELETE /prompts/**
+            - GET /provider/budgets
+            - GET /public/**
+            - GET /redoc
+            - POST /register
+            - POST /reload/**
+            - POST /revoke
+            - GET,POST,PUT,DELETE /roi-calculator/**
+            - GET /router/**
+            - GET,POST,DELETE /schedule/**
+            - GET,POST,PUT,PATCH,DELETE /scim/**
+            - POST /session/logout
+            - GET /settings
+            - GET,POST /spend/**
+            - GET,POST /sso/**
+            - GET,POST /subscription_accounts/**
+            - GET /swagger/{path}
+            - GET,POST /tag/**
+            - GET,POST,PATCH,DELETE /team/**
+            - GET,POST,PUT /telemetry/**
+            - POST /token
+            - GET /ui/{path}
+            - PATCH /update/**
+            - POST /upload/logo
+            - GET,POST /user/**
+            - GET,POST,PUT,DELETE /v1/access_group/**
+            - GET /v1/model/**
+            - POST /v1/rust_control_plane/logs
+            - GET,POST,DELETE /v1/tool/**
+            - GET,POST,PUT,DELETE /v1/unified_access_group/**
+            - GET /v2/guardrails/list
+            - POST /v2/key/info
+            - POST /v2/login
+            - GET /v2/model/info
+            - PATCH /v2/organization/{organization_id}
+            - GET /v2/team/list
+            - GET /v2/user/info
+            - POST /v3/**
+            - GET,POST,PUT,DELETE /vantage/**
+            - GET /wrapped/summary
+            - GET /{name}/downloads/export

@@ -1,0 +1,129 @@
+# yaml-language-server: $schema=../schemas/gatepolicytest.v1alpha1.json
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicyTest
+metadata: {name: sglang}
+spec:
+  policies: [../sglang.yaml]
+  routes: ../sglang.routes.yaml
+  defaults: {request: {method: POST, path: /generate}}
+  cases:
+    - {name: inference, expect: {decision: permit, rule: permit-inference}}
+    - {name: inference without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: health without a lease, given: {request: {method: GET, path: /ready}, lease: none}, expect: {decision: exempt}}
+    - {name: new weights, given: {request: {path: /update_weights_from_tensor}}, expect: {decision: deny, rule: deny-model-changes}}
+    - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+  # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
+  servers:
+    - name: SGLang
+      version: "1.0.1"
+      checked: source
+      source: sglang/srt/entrypoints in the wheel on PyPI
+      permitted:
+        - GET,HEAD /
+        - POST /api/chat
+        - POST /api/generate
+        - POST /api/show
+        - GET /api/tags
+        - POST,PUT /classify
+        - GET,POST /close_session
+        - POST /detokenize
+        - POST,PUT /encode
+        - POST,PUT /generate
+        - GET /get_model_info
+        - GET /health
+        - GET /health_generate
+        - GET /metrics
+        - GET /model_info
+        - GET,POST /open_session
+        - POST /parse_function_call
+        - GET /ping
+        - GET /ready
+        - POST /separate_reasoning
+        - POST /tokenize
+        - POST /v1/audio/transcriptions
+        - POST /v1/chat/completions
+        - POST /v1/classify
+        - POST /v1/completions
+        - POST /v1/decisions
+        - POST /v1/detokenize
+        - POST /v1/embeddings
+        - POST /v1/messages
+        - POST /v1/messages/count_tokens
+        - GET /v1/models
+        - GET /v1/models/{model:path}
+        - POST,PUT /v1/rerank
+        - POST /v1/responses
+        - GET /v1/responses/{response_id}
+        - POST /v1/responses/{response_id}/cancel
+        - POST /v1/score
+        - POST /v1/systemone
+        - POST /v1/tokenize
+        - POST /v2/embed
+      leftOut:
+        - reason: Pages that describe the API.
+          operations:
+            - GET /docs
+            - GET /openapi.json
+            - GET /redoc
+        - reason: Changes or reads models.
+          operations:
+            - POST /add_external_corpus
+            - POST /begin_weight_update
+            - POST /checkpoint/prepare
+            - POST /checkpoint/restore
+            - GET /checkpoint/status
+            - POST /destroy_weights_update_group
+            - POST /end_weight_update
+            - GET,POST /get_weights_by_name
+            - POST /init_weights_send_group_for_remote_instance
+            - POST /init_weights_update_group
+            - GET /list_external_corpora
+            - POST /load_lora_adapter
+            - POST /load_lora_adapter_from_tensors
+            - POST /plugin_weight_update
+            - POST /remove_external_corpus
+            - POST /send_weights_to_remote_instance
+            - POST /unload_lora_adapter
+            - POST /update_weight_version
+            - POST /update_weights_from_disk
+            - POST /update_weights_from_distributed
+            - POST /update_weights_from_ipc
+            - POST /update_weights_from_tensor
+            - GET,POST /weights_checker
+        - reason: Another route to the same inference, for a cloud platform.
+          operations:
+            - POST /invocations
+            - POST /vertex_generate
+        - reason: Debugging, and internals of the server.
+          operations:
+            - GET,POST /configure_logging
+            - GET,POST /dump_expert_distribution_record
+            - POST /dumper/{method}
+            - GET /get_hicache_l3_cache_layout
+            - GET /get_remote_instance_transfer_engine_info
+            - GET /get_server_info
+            - GET /remote_instance_transfer_engine_info
+            - GET /server_info
+            - GET,POST /set_trace_level
+            - GET,POST /start_expert_distribution_record
+            - GET,POST /start_profile
+            - GET,POST /stop_expert_distribution_record
+            - GET,POST /stop_profile
+            - GET /v1/loads
+        - reason: Administration of the server.
+          operations:
+            - POST /abort_request
+            - POST /continue_generation
+            - GET,POST /flush_cache
+            - GET,POST /freeze_gc
+            - GET,PUT,DELETE /hicache/storage-backend
+            - POST /hicache/storage-backend/clear
+            - GET /is_scaling_elastic_ep
+            - POST /pause_generation
+            - POST /pd_role_switch
+            - GET,POST /release_memory_occupation
+            - GET,POST /resume_memory_occupation
+            - POST /scale_elastic_ep
+            - POST,PUT /set_internal_state
+            - GET,POST /slow_down
+            - PUT,DELETE /unified-cache/external-linker

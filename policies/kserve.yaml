@@ -1,0 +1,46 @@
+# yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
+# KServe's model server in Python: its protocols V1 and V2, and its routes for OpenAI clients and
+# time series. gRPC is not forwarded. For other servers with the protocol V2, see kserve-v2.yaml.
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicy
+metadata: {name: kserve}
+spec:
+  failurePolicy: Fail
+  rules:
+    # The deny rules come first, so that no permit rule below them can permit these routes.
+    - name: deny-repository
+      action: deny
+      paths: [/v2/repository/**]
+    - name: deny-api-docs
+      action: deny
+      paths: [/docs, /docs/**, /redoc, /openapi.json]
+
+    # The first path stands for /v1/models/NAME:predict and /v1/models/NAME:explain.
+    - name: permit-inference
+      action: permit
+      methods: [POST]
+      paths:
+        - /v1/models/*
+        - /v2/models/*/infer
+        - /v2/models/*/versions/*/infer
+        - /openai/v1/chat/completions
+        - /openai/v1/completions
+        - /openai/v1/embeddings
+        - /openai/v1/rerank
+        - /v1/timeseries/forecast
+      inFlight: cut
+    - name: permit-metadata
+      action: permit
+      methods: [GET, HEAD]
+      paths:
+        - /v1/models
+        - /v1/models/*
+        - /v2
+        - /v2/models
+        - /v2/models/*
+        - /v2/models/*/versions/*
+        - /v2/models/*/ready
+        - /v2/models/*/versions/*/ready
+        - /openai/v1/models
+        - /openai/v1/models/*
+        - /v1/timeseries/models

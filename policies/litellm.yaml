@@ -1,0 +1,118 @@
+# yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
+# The proxy of LiteLLM: inference through the APIs of OpenAI, Azure OpenAI, Anthropic and Gemini.
+#
+# The proxy has more than 1000 other operations on the same port. They manage keys, teams and
+# models, store files, run tools, or pass any request on to a provider. No rule permits them.
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicy
+metadata: {name: litellm}
+spec:
+  failurePolicy: Fail
+  rules:
+    # The deny rules come first, so that no permit rule below them can permit these routes.
+    # LiteLLM takes the first segment of these paths for the name of an MCP server.
+    - name: deny-tools
+      action: deny
+      paths: [/mcp, /mcp/**, /mcp-rest/**, /*/mcp, /*/mcp/**, /*/authorize]
+    - name: deny-management
+      action: deny
+      paths:
+        - /key/**
+        - /user/**
+        - /team/**
+        - /config/**
+        - /credentials/**
+        - /guardrails/**
+        - /management/**
+    # These routes let a client talk to the provider directly, where the gate cannot stop it.
+    - name: deny-direct-access
+      action: deny
+      methods: [POST]
+      paths: [/realtime/*, /v1/realtime/*, /openai/v1/realtime/*]
+
+    - name: permit-inference
+      action: permit
+      methods: [POST]
+      paths:
+        - /chat/completions
+        - /v1/chat/completions
+        - /completions
+        - /v1/completions
+        - /embeddings
+        - /v1/embeddings
+        - /responses
+        - /v1/responses
+        - /responses/compact
+        - /v1/responses/compact
+        - /moderations
+        - /v1/moderations
+        - /rerank
+        - /v1/rerank
+        - /decisions
+        - /v1/decisions
+        - /systemone
+        - /v1/systemone
+        - /ocr
+        - /v1/ocr
+        - /extraction
+        - /v1/extraction
+        - /audio/speech
+        - /v1/audio/speech
+        - /audio/transcriptions
+        - /v1/audio/transcriptions
+        - /images/generations
+        - /v1/images/generations
+        - /images/edits
+        - /v1/images/edits
+        - /v1/messages
+        - /v2/rerank
+        - /v1beta/models/*
+        - /openai/deployments/*/chat/completions
+        - /openai/deployments/*/completions
+        - /openai/deployments/*/embeddings
+      inFlight: cut
+    - name: permit-responses
+      action: permit
+      methods: [GET, DELETE]
+      paths: [/responses/*, /v1/responses/*, /responses/*/input_items, /v1/responses/*/input_items]
+    - name: permit-cancel
+      action: permit
+      methods: [POST]
+      paths: [/responses/*/cancel, /v1/responses/*/cancel]
+    - name: permit-tokens
+      action: permit
+      methods: [POST]
+      paths:
+        - /responses/input_tokens
+        - /v1/responses/input_tokens
+        - /v1/messages/count_tokens
+        - /utils/token_counter
+    - name: permit-models
+      action: permit
+      methods: [GET, HEAD]
+      paths: [/models, /v1/models, /models/*, /v1/models/*]
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths:
+        - /chat/completions
+        - /v1/chat/completions
+        - /completions
+        - /v1/completions
+        - /embeddings
+        - /v1/embeddings
+        - /responses
+        - /v1/responses
+        - /moderations
+        - /v1/moderations
+        - /rerank
+        - /v1/rerank
+        - /audio/*
+        - /v1/audio/*
+        - /images/*
+        - /v1/images/*
+        - /models
+        - /v1/models
+        - /v1/messages

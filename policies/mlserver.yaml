@@ -1,0 +1,50 @@
+# yaml-language-server: $schema=schemas/gatepolicy.v1alpha1.json
+# MLServer: inference and metadata through the Open Inference Protocol. gRPC is not forwarded.
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicy
+metadata: {name: mlserver}
+spec:
+  failurePolicy: Fail
+  rules:
+    # The deny rules come first, so that no permit rule below them can permit these routes.
+    - name: deny-repository
+      action: deny
+      paths: [/v2/repository/**]
+    - name: deny-api-docs
+      action: deny
+      paths:
+        - /v2/docs
+        - /v2/docs/**
+        - /v2/models/*/docs
+        - /v2/models/*/versions/*/docs
+        - /v2/models/*/docs/**
+        - /v2/models/*/versions/*/docs/**
+
+    - name: permit-inference
+      action: permit
+      methods: [POST]
+      paths:
+        - /v2/models/*/infer
+        - /v2/models/*/versions/*/infer
+        - /v2/models/*/infer_stream
+        - /v2/models/*/versions/*/infer_stream
+        - /v2/models/*/generate
+        - /v2/models/*/versions/*/generate
+        - /v2/models/*/generate_stream
+        - /v2/models/*/versions/*/generate_stream
+      inFlight: cut
+    - name: permit-metadata
+      action: permit
+      methods: [GET, HEAD]
+      paths:
+        - /v2
+        - /v2/models/*
+        - /v2/models/*/versions/*
+        - /v2/models/*/ready
+        - /v2/models/*/versions/*/ready
+    # The service answers CORS preflights, so its settings say which web pages may call it.
+    # Remove this rule if no page of another origin needs the service.
+    - name: permit-preflight
+      action: permit
+      methods: [OPTIONS]
+      paths: [/v2, /v2/models/**]
