@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 
+from sidecar.core.decision.explanation import Explanation, explain
 from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import Now
@@ -20,9 +21,10 @@ class Failure:
     Attributes:
         reason: The reason whose code the client gets.
         snapshot: The snapshot that the decision was based on.
-        title: The cause in a few words.
+        title: The reason in a few words.
         message: More about the cause, such as the message that the policy sets; or "".
         retryable: Whether the same request can succeed after a wait.
+        cause: Why the gate gets no lease, if that is known and is not the reason itself.
     """
 
     reason: Reason
@@ -30,6 +32,7 @@ class Failure:
     title: str
     message: str
     retryable: bool
+    cause: Reason | None = None
 
     @property
     def is_upstream(self) -> bool:
@@ -39,21 +42,24 @@ class Failure:
     @property
     def text(self) -> str:
         """The sentence that an SDK shows in its error."""
-        ending = f": {self.message}" if self.message else ""
-        return f"{self._start}: {self.title} ({self.reason.code}){ending}"
+        return f"{self._start}: {self._explanation.text}"
 
     @property
     def detail(self) -> str:
         """The member `detail` of the problem document."""
-        ending = f": {self.message}" if self.message else "."
-        return f"{self._start}: {self.reason.slug} ({self.reason.code}){ending}"
+        return f"{self._start}: {self._explanation.slug_text}"
+
+    @property
+    def _explanation(self) -> Explanation:
+        return Explanation(self.reason, self.cause or self.reason, self.message, self.retryable)
 
     @property
     def _start(self) -> str:
         return "The upstream failed" if self.is_upstream else "Denied by epochgate"
 
 
-def describe(why: Denial, now: Now) -> Failure:  # noqa: ARG001
+def describe(why: Denial, now: Now) -> Failure:
     """Return what the client is told about `why`."""
-    reason = why.reason
-    return Failure(reason, why.snapshot, reason.title, why.message, reason.retryable)
+    reason, told = why.reason, explain(why, now)
+    cause = None if told.cause is reason else told.cause
+    return Failure(reason, why.snapshot, reason.title, told.message, told.retryable, cause)
