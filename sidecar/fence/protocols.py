@@ -19,7 +19,9 @@ from typing import Final
 Members = dict[str, object]
 RequestId = int | str | None
 
-PATH_END_BYTES: Final = 256  # of a longer path, only the end is searched
+# Only the end of a path is searched, so that long paths do not make denials expensive.
+PATH_END_BYTES: Final = 256
+PATH_END_SEGMENTS: Final = 10
 MESSAGE_HEADER_BYTES: Final = 512  # proxies refuse responses with large heads
 
 _PROBLEM_JSON: Final = b"application/problem+json"
@@ -194,7 +196,8 @@ TELLING_HEADERS: Final = (*_HEADERS, b"accept", b"content-type")
 
 def form_of(method: bytes, path: bytes, headers: Iterable[tuple[bytes, bytes]]) -> Form:
     """Return the form of errors for a request. The names of `headers` are in lower case."""
-    found = _PATH.search(path, max(0, len(path) - PATH_END_BYTES))
+    skipped = path.rsplit(b"/", PATH_END_SEGMENTS)[0]
+    found = _PATH.search(path, max(len(skipped), len(path) - PATH_END_BYTES))
     by_path = PROBLEM if found is None else _PATHS[(found.lastindex or 0) - 1][0]
     if by_path is not PROBLEM:
         return by_path

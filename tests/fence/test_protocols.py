@@ -51,6 +51,8 @@ TEXT = "Denied by epochgate: halt"
         ("GET /api/v2", "PROBLEM"),
         ("POST /regenerate", "PROBLEM"),
         ("POST /mcp/x", "PROBLEM"),
+        (f"POST {'/a' * 20}/api/chat", "OLLAMA"),
+        (f"POST /v2/models{'/a' * 20}", "PROBLEM"),
     ],
 )
 def test_path_and_headers_tell_the_protocol(asked, name):

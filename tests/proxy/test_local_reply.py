@@ -10,7 +10,7 @@ from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.reason import Reason
 from sidecar.proxy import local_reply
 from sidecar.proxy.error_forms.failure import Failure, describe
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER
+from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, encode_body
 from sidecar.proxy.local_reply import encode_last_event, retry_after_s
 from tests.proxy.world import EPOCH
 
@@ -47,8 +47,8 @@ def test_every_reason_has_a_valid_reply(reason: Reason) -> None:
     assert b"connection" not in headers
     problem = json.loads(body)
     assert list(problem) == [
-        "error", "type", "title", "status", "detail", "instance", "reason", "state", "retryable",
-        "causes", "validation", "epoch",
+        "error", "type", "title", "status", "detail", "instance", "reason", "cause", "state",
+        "retryable", "causes", "validation", "epoch",
     ]  # fmt: skip
     assert problem["type"] == f"urn:epochgate:reason:{reason.code}"
     assert problem["instance"] == "urn:epochgate:decision:ab-1"
@@ -69,6 +69,12 @@ def test_the_message_of_the_policy_is_in_the_detail_and_in_the_openai_error() ->
     )
     assert plain["detail"] == "Denied by epochgate: policy-deny (EG204)."
     assert plain["error"]["message"].endswith(" (EG204)")
+
+
+def test_the_body_names_the_cause_beside_the_reason() -> None:
+    failure = Failure(Reason.LEASE_EXPIRED, SEEN, "", "", retryable=True, cause=Reason.QUORUM_LOST)
+    problem = json.loads(encode_body(failure, UNKNOWN_CALLER, None, NOW))
+    assert (problem["reason"], problem["cause"]) == ("EG102", "EG801")
 
 
 def test_retry_after_differs_between_decisions_but_is_stable_for_each() -> None:

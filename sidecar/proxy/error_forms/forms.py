@@ -52,6 +52,7 @@ def encode_body(
         "detail": failure.detail,
         "instance": f"urn:epochgate:decision:{decision_id}" if decision_id else None,
         "reason": reason.code,
+        "cause": (failure.cause or reason).code,
         "state": snapshot.state(now).value,
         "retryable": failure.retryable,
         "causes": [fault.code for fault in snapshot.faults],
