@@ -9,6 +9,7 @@ A request passes these modules in this order:
 5. `request_body.py` reads the request body.
 6. `upstream/connection.py` carries the request to the upstream.
 7. `response.py` relays the response. `local_reply.py` makes the responses of the proxy itself.
+8. After a WebSocket handshake, `websocket/exchange.py` relays frames in both directions.
 
 Source: RFC 9110; RFC 9112.
 """

@@ -22,6 +22,7 @@ from sidecar.proxy.exchange import Exchange
 from sidecar.proxy.http1 import request_parser
 from sidecar.proxy.lingering_close import LingeringClose
 from sidecar.proxy.upstream.connection import UpstreamConnection
+from sidecar.proxy.websocket.exchange import WebSocketExchange
 
 log = logging.getLogger(__name__)
 
@@ -136,8 +137,9 @@ class DownstreamConnection(LingeringClose):
     def on_upstream_closed(self, *, clean: bool) -> None:
         """End or abort the exchange, because the upstream has closed its connection."""
         self._upstream = None
-        if self._exchange is not None:
-            self._run_guarded(self._on_response_end, clean)
+        exchange, clock = self._exchange, self._context.clock
+        if exchange is not None:
+            self._run_guarded(lambda _: exchange.on_upstream_closed(clock(), clean=clean), None)
 
     def on_upstream_full(self, *, full: bool) -> None:
         """Pause or resume the request, because the upstream's write buffer is full or empty."""
@@ -297,8 +299,11 @@ class DownstreamConnection(LingeringClose):
         if context.needs_inspection:
             self._inspect_request(request)
         self.buffer = buffer[end:]
-        self._exchange = exchange = Exchange(context, self, request)
-        exchange.begin()
+        if request.head.is_websocket:
+            self._exchange = WebSocketExchange(context, self, request)
+        else:
+            self._exchange = Exchange(context, self, request)
+        self._exchange.begin()
         return True
 
     def _set_reading(self) -> None:
@@ -307,8 +312,7 @@ class DownstreamConnection(LingeringClose):
         if self._reading and not pending and (exchange is None or not exchange.has_buffered_body):
             return  # the common case, kept cheap
         limits = self._context.limits
-        has_pending_body = self._has_pending_body()
-        if has_pending_body:
+        if has_pending_body := self._has_pending_body():
             self._schedule_resume()
         # Without an exchange, the buffer holds a part of one head, and `find_head` limits it.
         waits = self._exchange is not None or self.write_full or self._resume_scheduled
@@ -378,10 +382,6 @@ class DownstreamConnection(LingeringClose):
         now = now if isinstance(now, Now) else self._context.clock()
         self._idle_since = now.boot
         self._set_deadline(now, self._context.timeouts.idle_ms)
-
-    def _on_response_end(self, clean: bool) -> None:  # noqa: FBT001 (a step takes one argument)
-        if self._exchange is not None:
-            self._exchange.on_upstream_closed(self._context.clock(), clean=clean)
 
     def _resume_request_body(self, end: Outcome) -> None:
         exchange = self._exchange

@@ -172,6 +172,10 @@ class RecordedExchange:
         self._end(counted_as, why.reason, why.reason.status, now, keep=keep)
         self._report_failure(why, now)
 
+    def _traffic(self) -> str | None:
+        """Return the counts of bytes for the record of the outcome. Only a WebSocket has them."""
+        return None
+
     def _end(
         self, outcome: Outcome, reason: Reason | None, status: int, now: Now, *, keep: bool
     ) -> None:
@@ -188,6 +192,7 @@ class RecordedExchange:
             context.recorder.record_outcome(
                 self._decision_id, RECORDED_OUTCOMES[outcome], reason, now,
                 dur_ns=took_ns, sent=self.sent or self._was_resent, status=status,
+                traffic=self._traffic(),
             )  # fmt: skip
         context.observer.on_request_end(
             outcome, reason, status, took_ns, self._overhead_ns, self._first_byte_ns,

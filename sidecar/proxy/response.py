@@ -22,7 +22,7 @@ from sidecar.proxy.http1.body_decoder import (
     ContentLengthDecoder,
 )
 from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import ResponseHead, ResponseParser
+from sidecar.proxy.http1.response_parser import SWITCHING, ResponseHead, ResponseParser
 
 INTERIM_MAX = 100  # per second
 NS_PER_S = 10**9
@@ -90,9 +90,9 @@ class Response:
         raw = self._raw + data if self._raw else data
         relayed = b""
         while raw and (end := self._parser.scan(raw)):
-            head = self._parser.parse(raw[:end], self._request.head.method)
+            head = self._parser.parse(raw[:end], self._request.head.method, self._request.accept)
             raw = raw[end:]
-            if head.status >= FINAL:
+            if head.status >= FINAL or head.status == SWITCHING:
                 self.head = head
                 break
             relayed += self._read_interim(head, now_ns)

@@ -1,4 +1,4 @@
-"""Checks for parts of requests, and for what sidecars send to witnesses and the log store."""
+"""Checks for parts of requests, frames, and what sidecars send to witnesses and the log store."""
 
 import json
 import ssl
@@ -14,20 +14,54 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import report
 from sidecar.core.request import model_in_body, parent_decision
+from sidecar.proxy.websocket.frames import FrameTracker
 from sidecar.telemetry import certificates
 from tests.audit.journals import INSTANCE, SIGNER
 from tests.builders import NOW
 from tests.fuzz import files
 from tests.fuzz.exchanges import pieces_of
 from tests.fuzz.objects import accepted
+from tests.proxy.websocket.tunnels import CLOSE, frame
 
 BODIES = (
     b'{"model": "small", "messages": [{"model": "x", "content": "a \\" , ]"}], "n": 1.5e3}',
     b'{"a": [[], {}], "mod\\u0065l": "b"}',
 )
+FRAMES = tuple(
+    frame(b"a", 0x01, masked=masked) + frame(b"", 0x89, masked=masked)
+    + frame(bytes(130), 0x80, masked=masked) + frame(b"\x03\xe8", CLOSE, masked=masked)
+    for masked in (False, True)
+)  # fmt: skip
 TOKENS = parent_decision.DecisionTokens([bytes(parent_decision.KEY_BYTES)], 0)
 TOKEN = TOKENS.make("0123456789abcdef-7", "permit", NOW)
 KEY = NoteKey(f"epochgate/test/{report.instance_name('chat', SIGNER.key_id)}", SIGNER.public)
+
+
+def check_frames(data: bytes) -> None:
+    """Check one direction of a WebSocket: frames end where their lengths say, however it is cut."""
+    for masked in (False, True):
+        results = {_track(pieces, masked=masked) for pieces in pieces_of(data)}
+        assert len(results) == 1
+        passed, at_frame_end, _, _ = results.pop()
+        assert data.startswith(passed)
+        end = 0
+        while end < len(passed):
+            length, extra = passed[end + 1] % 128, {126: 2, 127: 8}.get(passed[end + 1] % 128, 0)
+            assert passed[end + 1] // 128 == masked
+            length = int.from_bytes(passed[end + 2 : end + 2 + extra]) if extra else length
+            end += 2 + extra + 4 * masked + length
+        assert at_frame_end == (end == len(passed))
+
+
+def _track(pieces: list[bytes], *, masked: bool) -> tuple[bytes, bool, bool, str]:
+    tracker, passed = FrameTracker(masked=masked), b""
+    for piece in pieces:
+        later = piece
+        while later:
+            more, later = tracker.feed(later, 2)
+            passed += more
+    assert tracker.passed_bytes == len(passed)
+    return passed, tracker.at_frame_end, tracker.is_closed, tracker.fault
 
 
 def check_model(data: bytes) -> None:

@@ -189,6 +189,7 @@ RESP_SEEDS = (
 )
 SCAN_REPLY = b"*2\r\n$1\r\n0\r\n*2\r\n$9\r\ntoo long!\r\n-NOPERM x\r\n"
 DIRECTIVES = b'# a\nserver {\n  location /a { set $b "${c} \\" }"; }\n  respond `d` {\n  }\n}\n'
+FRAME_WORDS = (b"\x82\x7e", b"\x82\xff", b"\x88\x00", b"\x89\x80", bytes(7))
 LINES = (*JSON, b"\n", b"\n\n", b"\\n", b"old ", b"index ", b"A" * 43 + b"=")
 
 TARGETS: dict[str, Target] = {
@@ -236,6 +237,7 @@ TARGETS: dict[str, Target] = {
         files.check_resp_of_pods, lambda: [*RESP_SEEDS, SCAN_REPLY], RESP, 512, 100
     ),
     "model": Target(messages.check_model, lambda: list(messages.BODIES), JSON, 512, 200),
+    "frames": Target(messages.check_frames, lambda: list(messages.FRAMES), FRAME_WORDS, 256, 200),
     "parent": Target(messages.check_parent, lambda: [messages.TOKEN], (b".", b"deny"), 256, 200),
     "upload": Target(messages.check_upload, lambda: [messages.upload_seed()], LINES, 4096, 100),
     "witness": Target(messages.check_witness, lambda: [messages.witness_seed()], LINES, 1024, 200),

@@ -11,14 +11,14 @@ UPGRADE = "501 EG011"
 PLAIN = sent("GET /v1/x")
 H2C = ("Connection: Upgrade, HTTP2-Settings", "Upgrade: h2c", "HTTP2-Settings: AAMAAABk")
 WEBSOCKET = (
-    "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 13",
+    "Connection: Upgrade", "Upgrade: websocket", "Sec-WebSocket-Version: 12",
     "Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==",
 )  # fmt: skip
 KEPT = lines("GET /v1/x HTTP/1.0", "Host: a", "Connection: keep-alive", "")
 HELLO = bytes.fromhex("16030100c8010000c40303") + bytes(range(64))
 
 ROWS: tuple[Row, ...] = (
-    refused("F01", "upgrade to websocket", get(*WEBSOCKET), UPGRADE),
+    refused("F01", "upgrade to websocket of another version", get(*WEBSOCKET), UPGRADE),
     refused("F01b", "upgrade to websocket among others",
             get("Connection: keep-alive, Upgrade", "Upgrade: h2c", "Upgrade: foo/1 , WebSocket/13"),
             UPGRADE),

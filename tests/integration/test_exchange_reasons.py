@@ -55,7 +55,7 @@ async def served(world: World) -> World:
 )  # fmt: skip
 async def test_an_ambiguous_request_is_refused(served: World) -> None:
     before = len(served.service.requests)
-    upgrade = b"Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+    upgrade = b"Connection: upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 8\r\n"
     cases = {
         POST + b"Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n": (400, "EG001"),
         POST + b"Host: other\r\n\r\n": (400, "EG001"),

@@ -1,5 +1,6 @@
 """Options of commands that read audit logs, the keys of these logs, and records as text lines."""
 
+import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
@@ -29,6 +30,7 @@ from sidecar.core.rules.enforcement import LET_THROUGH
 from sidecar.file_kind import FileKind
 
 MB = 1_000_000
+_TRAFFIC = re.compile(r"bytes_from_(?:client|service)=[0-9]{1,20}")  # in the outcome of a WebSocket
 
 
 KEYS = click.option(
@@ -123,6 +125,7 @@ def _record_fields(entry: Record) -> Iterator[str]:
         else:
             yield f"status={entry.status}"
             yield f"ms={entry.dur_us / 1000:.1f}"
+        yield from _TRAFFIC.findall(entry.resp_h or "")
         yield f"id={entry.decision_id}"
         return
     if isinstance(entry, StateChangeRecord):

@@ -46,12 +46,12 @@ from sidecar.explain.replay.partial_request import (
     read_value,
 )
 from sidecar.explain.replay.recorded_request import RecordedRequest
-from sidecar.explain.replay.request_shape import headers_of
+from sidecar.explain.replay.request_shape import headers_of, is_handshake
 
 CACHE_MAX = 65_536  # entries
 
 # Denials by policy or routes. All others were due to a closed gate or a halt.
-POLICY_REASONS = frozenset({Reason.POLICY_DENY, Reason.ROUTE_UNKNOWN})
+POLICY_REASONS = frozenset({Reason.POLICY_DENY, Reason.ROUTE_UNKNOWN, Reason.UPGRADE_UNSUPPORTED})
 ERROR_REASONS = (Reason.POLICY_INVALID, Reason.INTERNAL_ERROR)  # the result of a missing value
 
 _Key = tuple[object, ...]
@@ -128,6 +128,7 @@ class Candidate:
             record.route,
             record.method,
             record.path,
+            is_handshake(record),
         )
         if self.policy.parent is not None:
             key = (*key, record.parent_id is None)

@@ -22,6 +22,7 @@ from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.replay import written_request
 from sidecar.explain.replay.partial_request import AnyRoute, PartialRequest
+from sidecar.explain.replay.request_shape import is_handshake
 
 
 class RecordedRequest(PartialRequest):
@@ -43,6 +44,8 @@ class RecordedRequest(PartialRequest):
         self.record = record
         lines = {} if record.headers is UNSET else record.headers
         complete = {name: value for name, value in lines.items() if _is_complete(value)}
+        if is_handshake(record):
+            complete = written_request.HANDSHAKE | complete
         # Earlier releases did not record headers that sidecars remove, although they were sent.
         absent = (
             name

@@ -8,7 +8,7 @@ import re
 
 from msgspec import UNSET
 
-from sidecar.core.log.record import PATH_MAX_BYTES, DecisionRecord
+from sidecar.core.log.record import PATH_MAX_BYTES, WEBSOCKET_ANNOTATION, DecisionRecord
 from sidecar.core.request.requested_model import MODEL_PATHS
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
@@ -31,6 +31,11 @@ class RequestShape:
         words, is_word = self._words, _WORD.fullmatch
         segments = record.path.split("/")
         return tuple([one if one in words or not is_word(one) else None for one in segments])
+
+
+def is_handshake(record: DecisionRecord) -> bool:
+    """Return whether a record is that of a WebSocket handshake."""
+    return record.annotations is not UNSET and WEBSOCKET_ANNOTATION in record.annotations
 
 
 def headers_of(record: DecisionRecord) -> object:

@@ -32,7 +32,7 @@ from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
 from sidecar.explain.replay.candidate import POLICY_REASONS, Assumptions, Candidate, denial_reason
 from sidecar.explain.replay.flips import GROUPS_MAX, Tally
 from sidecar.explain.replay.partial_request import UnrecordedError
-from sidecar.explain.replay.request_shape import RequestShape, headers_of
+from sidecar.explain.replay.request_shape import RequestShape, headers_of, is_handshake
 from sidecar.explain.replay.signed_request import SignedRequest
 
 REQUESTS_MAX = 16_384  # remembered results; a key has up to a few KiB
@@ -113,7 +113,7 @@ class SignedRules:
         key = (
             signed_for, record.decision, record.reason, record.rule, record.route, record.method,
             rules.shape.path(record), record.parent_id is None, _model_of(record),
-            candidate.reads_headers and headers_of(record),
+            candidate.reads_headers and headers_of(record), is_handshake(record),
         )  # fmt: skip
         if (known := self._known.get(key)) is not None:
             return known
@@ -165,7 +165,7 @@ class SignedReplay:
             epoch and epoch.sha, epoch and epoch.seq, record.inst, record.rollout,
             record.policy_sha, record.decision, record.reason, record.rule, record.route,
             record.method, record.path, record.parent_id is None, headers_of(record),
-            _model_of(record),
+            _model_of(record), is_handshake(record),
         )  # fmt: skip
         tally = self._known.get(key)
         if tally is None:

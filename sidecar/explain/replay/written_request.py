@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from sidecar.config.traffic import Limits
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header, RequestHead
+from sidecar.proxy.http1 import websocket_handshake
 from sidecar.proxy.http1.header_names import PLAIN, REQUEST, SHOWN, TOKEN, Names
 from sidecar.proxy.http1.request_parser import BODILESS, RequestParser
 
@@ -19,6 +20,12 @@ _LIMITS = Limits(
 )
 _EMPTY_CHUNKS = b"0\r\n\r\n"
 _NO_HOST: Header = (b"host", b"none")
+_HANDSHAKE_LINES: tuple[Header, ...] = (
+    (websocket_handshake.KEY_HEADER, b"A" * 22 + b"=="),
+    (websocket_handshake.VERSION_HEADER, websocket_handshake.VERSION),
+)
+# The headers that make a GET request a WebSocket handshake.
+HANDSHAKE = {"connection": "Upgrade", "upgrade": "websocket"}
 
 # Requests with these methods have a body. All others have one only if a header announces it.
 _WITH_BODY = frozenset({b"POST", b"PUT", b"PATCH"})
@@ -29,6 +36,7 @@ def request_head(method: bytes, target: bytes, lines: Sequence[Header]) -> Reque
     """Return the head of a request as rules see it.
 
     HTTP requires a Host header. If `lines` has none, one is added for the parser and removed again.
+    The same holds for the key and the version of a WebSocket handshake.
 
     Args:
         method: The method in the request line.
@@ -39,7 +47,8 @@ def request_head(method: bytes, target: bytes, lines: Sequence[Header]) -> Reque
         ProtocolError: Sidecars refuse the request before they evaluate the policy.
     """
     names = {name.lower() for name, _ in lines}
-    added = () if b"host" in names else (_NO_HOST,)
+    needed = (_NO_HOST, *_HANDSHAKE_LINES) if b"upgrade" in names else (_NO_HOST,)
+    added = [line for line in needed if line[0] not in names]
     for name, value in lines:
         if not TOKEN.fullmatch(name) or b"\n" in value:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "header line")
@@ -51,6 +60,7 @@ def request_head(method: bytes, target: bytes, lines: Sequence[Header]) -> Reque
     )
     head = request.head
     head.headers = tuple(line for line in head.headers if line not in added)
+    head.removed = tuple(line for line in head.removed if line not in added)
     head.raw = b""  # a record may lack some of the original headers
     is_framed = not names.isdisjoint(_FRAMING)
     if not is_framed:

@@ -9,9 +9,8 @@ servers read differently. All sizes are checked before llhttp sees a byte.
 * HTTP/1.0 requests need no Host, because the health checks of HAProxy have none. `serializer.py`
   adds one.
 * The target is forwarded unchanged, except that an absolute target becomes its origin form.
-* Upgrades are not supported. The header is dropped and the request is served normally, as RFC 9110
-  section 7.8 permits. Only WebSocket handshakes are denied, because their clients can't use any
-  response but 101, and the denial tells them why.
+* The only upgrade is WebSocket (`websocket_handshake.py`). Other offers are dropped and the request
+  is served normally, as RFC 9110 section 7.8 permits.
 
 Source: RFC 9112 section 2.
 """
@@ -24,11 +23,12 @@ from functools import lru_cache
 from httptools import HttpParserError, HttpRequestParser
 
 from sidecar.config.sections import Limits
+from sidecar.core.log.record import WEBSOCKET_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request.head import Header, RequestHead
+from sidecar.core.request.head import WEBSOCKET_LINE, Header, RequestHead
 from sidecar.core.request.parent_decision import UNCHECKED
 from sidecar.core.rules.routes import EXEMPT_METHODS
-from sidecar.proxy.http1 import header_names, request_mark
+from sidecar.proxy.http1 import header_names, request_mark, websocket_handshake
 from sidecar.proxy.http1.body_decoder import BodyLimits, ChunkedDecoder
 from sidecar.proxy.http1.header_names import Collector
 
@@ -91,6 +91,7 @@ class ParsedRequest:
         expects: Whether the client waits for `100 Continue` before it sends the body.
         trace: The trace ID from `traceparent`, 32 hex digits, or None.
         forwarded_for: The X-Forwarded-For for the upstream; None leaves the header unchanged.
+        accept: The `Sec-WebSocket-Accept` that answers this handshake; b"" for other requests.
     """
 
     head: RequestHead
@@ -101,6 +102,7 @@ class ParsedRequest:
     expects: bool
     trace: str | None
     forwarded_for: bytes | None = None
+    accept: bytes = b""
 
 
 def find_head(data: bytes, searched: int, limits: Limits) -> tuple[int, int]:
@@ -255,11 +257,10 @@ class RequestParser(Collector):
         length, chunked = self._framing(by_kind, minor)
         if (chunked or length) and method in BODILESS:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "body of a method that has none")
-        keep_alive = minor == 1
+        keep_alive, upgrades = minor == 1, False
         if header_names.CONNECTION in by_kind:
             listed = header_names.options(by_kind[header_names.CONNECTION])
-            if b"upgrade" in listed and minor == 1 and method == b"GET":
-                _deny_websocket(by_kind.get(header_names.UPGRADE, ()))
+            upgrades = b"upgrade" in listed and minor == 1 and method == b"GET"
             if listed - PERSISTENCE:
                 _remove_listed(data, listed, plain, removed)
             keep_alive = b"close" not in listed and (minor == 1 or b"keep-alive" in listed)
@@ -276,7 +277,10 @@ class RequestParser(Collector):
         if header_names.TEST in by_kind:
             head.annotations = request_mark.annotations(by_kind[header_names.TEST][0])
         trace = _trace_id(by_kind[header_names.TRACE]) if header_names.TRACE in by_kind else None
-        return ParsedRequest(head, minor, length, chunked, keep_alive, expects, trace)
+        request = ParsedRequest(head, minor, length, chunked, keep_alive, expects, trace)
+        if upgrades and websocket_handshake.is_offered(by_kind.get(header_names.UPGRADE, [])):
+            _mark_handshake(request, by_kind[header_names.UPGRADE])
+        return request
 
     def _framing(self, by_kind: dict[int, list[bytes]], minor: int) -> tuple[int | None, bool]:
         lengths = by_kind.get(header_names.LENGTH)
@@ -341,11 +345,14 @@ def _origin_form(target: bytes, host: bytes) -> tuple[bytes, bytes]:
     return origin, absolute[1]
 
 
-def _deny_websocket(offers: Sequence[bytes]) -> None:
-    for offer in offers:
-        for protocol in offer.lower().split(b","):
-            if protocol.partition(b"/")[0].strip(b" \t") == b"websocket":
-                raise ProtocolError(Reason.UPGRADE_UNSUPPORTED, "websocket")
+def _mark_handshake(request: ParsedRequest, offers: Sequence[bytes]) -> None:
+    head = request.head
+    request.accept = websocket_handshake.expected_accept(offers, head.headers)
+    request.keep_alive = False  # what follows a handshake is never read as a request
+    head.is_websocket = True
+    head.annotations += ((WEBSOCKET_ANNOTATION, "true"),)
+    # Rules see one spelling of the value, because permit rules compare it exactly.
+    head.removed = tuple([WEBSOCKET_LINE if one[0] == b"upgrade" else one for one in head.removed])
 
 
 def _remove_listed(

@@ -12,6 +12,7 @@ from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.proxy.http1.client_address import with_forwarded_for
 from sidecar.proxy.http1.request_parser import ParsedRequest
 from sidecar.proxy.http1.response_parser import ResponseHead
+from sidecar.proxy.http1.websocket_handshake import UPGRADE_LINES
 
 STATUS_LINES = {
     status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode("ascii")
@@ -41,6 +42,8 @@ def request_head(request: ParsedRequest, own_headers: bytes, address: Address) -
         framing = CHUNKED
     if request.expects:
         framing += EXPECT
+    if head.is_websocket:
+        framing += UPGRADE_LINES
     headers = head.headers
     if request.minor == 0 and not any(name == b"host" for name, _ in headers):
         headers = ((b"host", _authority(address)), *headers)

@@ -9,10 +9,11 @@ from sidecar.cli.policy.replay.access_log.text_lines import SWITCHING_PROTOCOLS
 from sidecar.cli.policy.replay.denials import Finding, Result
 from sidecar.core.decision.gate import Exempt
 from sidecar.core.instant import NS_PER_MS
-from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.reason import ProtocolError
 from sidecar.explain.replay.candidate import CACHE_MAX, Candidate, denial_reason
 from sidecar.explain.replay.fixture import Fixture
 from sidecar.explain.replay.partial_request import PartialRequest, UnrecordedError
+from sidecar.explain.replay.written_request import HANDSHAKE
 
 _FIXTURE = Fixture()
 _ASSUMED = {
@@ -42,6 +43,8 @@ class LoggedRequest(PartialRequest):
         self._entry = entry
         logged = {name: value for name, value in entry.headers.items() if _is_exact(name, value)}
         lines = {name: value for name, value in logged.items() if value not in ABSENT}
+        if entry.status == SWITCHING_PROTOCOLS:
+            lines = HANDSHAKE | lines
         super().__init__(lines, logged.keys() - lines.keys(), candidate.table, candidate.policy)
 
     def method(self) -> str:
@@ -85,11 +88,10 @@ class Findings:
 
     def of(self, entry: Entry) -> Finding:
         """Return what an enforcing sidecar would do with a request."""
-        if entry.status == SWITCHING_PROTOCOLS:
-            return Finding(Result.WOULD_DENY, Reason.UPGRADE_UNSUPPORTED.code)
         headers = entry.headers
         read = tuple(headers.items()) if self._candidate.reads_headers else headers.get("host")
-        key = (entry.method, entry.target, entry.has_query, read)
+        is_handshake = entry.status == SWITCHING_PROTOCOLS
+        key = (entry.method, entry.target, entry.has_query, read, is_handshake)
         finding = self._cache.get(key)
         if finding is None:
             request = LoggedRequest(entry, self._candidate)

@@ -1,0 +1,1 @@
+"""WebSocket connections: where their frames end, and the exchange that relays them."""
