@@ -15,7 +15,7 @@ from pathlib import Path
 from sidecar.cli.output import console
 from tests.clients import page
 from tests.clients.callers import ENTRIES as CLIENTS
-from tests.clients.environments import MissingProgramError
+from tests.clients.environments import PINS, MissingProgramError, write_pins
 from tests.clients.fleet import gate_fleet
 from tests.clients.servers.entries import ENTRIES as SERVERS
 
@@ -96,7 +96,8 @@ def main():
         sys.exit(f"Not passed: {', '.join(others)}. To run one again: make clients ARGS=NAME")
     if options.page:
         page.FILE.write_text(page.render(passed), "utf-8")
-        console.print_text(f"Wrote {page.FILE}.")
+        write_pins({environment for entry in passed for environment in entry.environments})
+        console.print_text(f"Wrote {page.FILE} and {PINS}.")
 
 
 if __name__ == "__main__":

@@ -146,7 +146,7 @@ NODE_FETCH = Caller(
     **_plain("TypeError: terminated"),
 )  # fmt: skip
 CALLERS = {
-    "openai": _sdk("openai", "openai==3.54.0", title="openai", **_by_status("APIError")),
+    "openai": _sdk("openai", "openai==3.76.1", title="openai", **_by_status("APIError")),
     "anthropic": _sdk(
         "anthropic", "anthropic==2.25.0", title="anthropic", policy="vllm",
         permitted="messages (beta), stream", forbidden=Report("PermissionDeniedError"),

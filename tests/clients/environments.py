@@ -12,9 +12,12 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+import yaml
+
 from sidecar.cli.output import console
 from tests import programs
 
+PINS = Path(__file__).with_name("pins.yaml")
 INSTALL_S = 1800
 UV = "uv==0.13.9"  # installs several times as fast as pip
 NO_TELEMETRY = {
@@ -82,7 +85,7 @@ def python_version(python, package):
 
 @dataclass(frozen=True)
 class Python:
-    """A virtual environment. `requirements` are exact, such as `("ollama==0.6.1",)`."""
+    """A virtual environment. `requirements` are exact; pins.yaml pins what they depend on."""
 
     name: str
     requirements: tuple[str, ...]
@@ -92,9 +95,24 @@ class Python:
 
         def fill(folder):
             output_of(sys.executable, "-m", "venv", "--without-pip", folder)
-            _add_requirements(folder, self.requirements)
+            pins = yaml.safe_load(PINS.read_text("utf-8")).get(" ".join(self.requirements), [])
+            (folder / "pins.txt").write_text("\n".join(pins))
+            _add_requirements(folder, (*self.requirements, "--constraint", "pins.txt"))
 
         return _installed(self.name, " ".join([sys.version, *self.requirements]), fill)
+
+
+def write_pins(environments):
+    """Record all versions in the virtual environments, so that other machines install the same."""
+    pins = {
+        " ".join(one.requirements): output_of(
+            _uv(), "pip", "freeze", "--quiet", "--python", one.install() / "bin/python"
+        ).split()
+        for one in environments
+        if isinstance(one, Python)
+    }
+    heading = "# Requirements, and what they installed. Written by `make clients ARGS=--page`.\n"
+    PINS.write_text(heading + yaml.safe_dump(pins, default_flow_style=None, width=98), "utf-8")
 
 
 @dataclass(frozen=True)
