@@ -94,7 +94,7 @@ class Timeouts:
         response_ms: Maximum time from the end of the request to the first byte of the response
             (`EG022`). The default is long because models can take minutes.
         stream_ms: Maximum pause within a response. If the upstream pauses for longer, the sidecar
-            ends the response early (`EG022`).
+            ends the response early (`EG022`). It is also the idle time of a WebSocket.
         unread_ms: Time within which a slow client must read the next part of the response.
             `limits.progress` sets the size of this part. If the client does not read this
             amount in time, the sidecar closes the connection (`EG013`).

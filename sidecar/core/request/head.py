@@ -12,6 +12,7 @@ from sidecar.core.request.parent_decision import UNCHECKED, ParentClaim
 
 Header = tuple[bytes, bytes]  # name in lower case, value without surrounding white space
 WEBSOCKET_LINE: Header = (b"upgrade", b"websocket")
+WEBSOCKET_MODELS = "each message of a WebSocket can name another model"
 
 
 @dataclass(slots=True)  # not frozen: that triples the cost of making one per request
@@ -110,7 +111,7 @@ def unknown_model_reason(head: RequestHead, name: bytes | None) -> str:
         name: Header that names the model, or None.
     """
     if head.is_websocket:
-        return "each message of a WebSocket can name another model"
+        return WEBSOCKET_MODELS
     if name is not None and _has_header(head.headers, name):
         if single_value(head.headers, name) is None:
             return f"the header {name.decode()} occurs twice, or its value is not a single name"

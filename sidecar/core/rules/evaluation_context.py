@@ -27,7 +27,7 @@ from types import MappingProxyType
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease.lease import Lease
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.request.head import Header, RequestHead, model_of, single_value
+from sidecar.core.request.head import WEBSOCKET_MODELS, Header, RequestHead, model_of, single_value
 from sidecar.core.request.host import Host
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import ReceivedLines, loose_name
@@ -224,6 +224,12 @@ def _host(context: EvaluationContext) -> str:
     )
 
 
+def _model(context: EvaluationContext) -> str:
+    if context.head.is_websocket:
+        raise EvaluationError(WEBSOCKET_MODELS)
+    return decode(model_of(context.head, context.routes.model_header))
+
+
 def _declared_attribute(context: EvaluationContext, name: bytes | None) -> str:
     value = None if name is None else single_value(context.head.headers, name)
     return "" if value is None else decode(value)
@@ -256,7 +262,7 @@ GETTERS: Mapping[str, Getter] = MappingProxyType({
     "request.query": lambda context: decode(context.head.target.partition(b"?")[2]),
     "request.host": _host,
     "request.headers": lambda context: context.headers,
-    "request.model": lambda context: decode(model_of(context.head, context.routes.model_header)),
+    "request.model": _model,
     "request.tenant": lambda context: _declared_attribute(context, context.routes.tenant_header),
     "request.agent": lambda context: _declared_attribute(context, context.routes.agent_header),
     "request.parent": lambda context: context.parent,

@@ -9,7 +9,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NoReturn, Self
 
-from sidecar.core.request.head import Header, RequestHead, single_value
+from sidecar.core.request.head import WEBSOCKET_MODELS, Header, RequestHead, single_value
 from sidecar.core.request.host import Host
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import loose_name
@@ -160,6 +160,12 @@ class PartialRequest(ABC):
             self.raise_unrecorded("the model that the body names")
         return model
 
+    def model_for_expressions(self) -> str:
+        """Return `request.model`. As in a sidecar, it has no value for a WebSocket handshake."""
+        if written_request.HANDSHAKE.items() <= self._lines.items():
+            raise EvaluationError(WEBSOCKET_MODELS)
+        return self.model()
+
     def workload(self, which: str) -> str:
         """Return a value of the workload, which the options of the command give."""
         value: str = getattr(self._policy.workload, which)
@@ -204,7 +210,7 @@ _GETTERS: Mapping[str, Callable[[PartialRequest], object]] = {
     "request.query": lambda of: of.query(),
     "request.host": lambda of: Host(of.header("host") or ""),
     "request.headers": _Headers,
-    "request.model": lambda of: of.model(),
+    "request.model": lambda of: of.model_for_expressions(),
     "request.tenant": lambda of: of.attribute("tenant"),
     "request.agent": lambda of: of.attribute("agent"),
     "request.parent": lambda of: of.parent(),

@@ -1,0 +1,22 @@
+"""The answer to a handshake, without sockets."""
+
+from sidecar.config.sections import Limits
+from sidecar.proxy.http1.body_decoder import BodyLimits
+from sidecar.proxy.http1.request_parser import RequestParser
+from sidecar.proxy.http1.response_parser import ResponseParser
+from sidecar.proxy.websocket.frames import FrameTracker
+from sidecar.proxy.websocket.response import HandshakeResponse
+from tests.proxy.websocket.tunnels import SWITCHED, frame, handshake
+
+
+def test_what_follows_a_101_is_frames_whatever_its_framing_headers_say():
+    response = HandshakeResponse(
+        RequestParser(Limits()).parse(handshake()), ResponseParser(Limits()), BodyLimits(64, 64),
+        FrameTracker(masked=False),
+    )  # fmt: skip
+    hints = b"HTTP/1.1 103 Early Hints\r\n\r\n"
+    answer = SWITCHED[:-2] + b"Content-Length: 0\r\n\r\n"
+    assert response.read_head(hints + answer + frame(b"a")) == (hints, True)
+    head, _, body = response.begin(b"", keep=False).partition(b"\r\n\r\n")
+    assert head.endswith(b"\r\nconnection: Upgrade\r\nupgrade: websocket")
+    assert (b"content-length" in head, body, response.done) == (False, frame(b"a"), False)
