@@ -19,6 +19,7 @@ from sidecar.config.field import Unit
 from sidecar.core.log import record
 from sidecar.core.reason import Reason
 from sidecar.explain.advice import ADVICE
+from sidecar.explain.retries import RETRY_NOTES
 from sidecar.telemetry import logs
 from sidecar.telemetry.authority_metrics import AuthorityMetrics
 from sidecar.telemetry.metrics import Metrics
@@ -104,7 +105,7 @@ RECORD_FIELDS = {
     "headers": "Request headers that the policy lists.",
     "annotations": "Named values that the policy computes (`auditAnnotations`) or the gate adds.",
     "req_h": "Reserved for a future version.",
-    "resp_h": "Reserved for a future version.",
+    "resp_h": "For a [WebSocket](websocket.md), the bytes that each side sent; else `null`.",
     "status": "HTTP status that the client received; 0 if it received none.",
     "sent": "Whether any part of the request was sent to the upstream.",
     "dur_us": "Time from the decision to the end of the request, in microseconds.",
@@ -120,18 +121,56 @@ def _rows(*rows):
     return "\n".join("| " + " | ".join(_cell(cell) for cell in row) + " |" for row in rows)
 
 
+CAUSES = """\
+## The cause of one denial
+
+A gate without a lease answers with the code `EG102` or `EG101`. Its text begins with \
+the *cause*, which says why no lease is granted: `Epoch has expired (EG109), so the lease has \
+expired (EG102)`. A fault of peers is the cause only if so many peers have it that the others are \
+too few for a quorum. Otherwise the cause is `EG801`.
+
+```sh
+epochgate explain --now                              # why the gate is closed at the moment
+epochgate explain DECISION_ID --audit AUDIT_FOLDER   # why one request failed
+```
+
+| | client | log | audit log |
+| --- | --- | --- | --- |
+| cause | `cause`, and the text | `cause` and `why` in `gate_state` | `denial-cause` |
+| whether waiting can help | `retryable`, `x-should-retry` | `retryable` in `gate_state` | \
+`denial-retryable`, if it differs from the column *retry* |
+| address of a failed upstream | never | `address` in `upstream_failed` | `upstream-address` |
+| what was wrong with the upstream | never | `problem` in `upstream_failed` | `denial-problem` |
+| why no wildcard matches a path | the text | | `denial-problem` |
+
+Each process writes `upstream_failed` at most once a second, but the audit log has every failure. \
+The names in the last column are annotations of the denial. If a request fails after its permit, \
+they are in a record of the type `lifecycle` with the same `decision_id`, after the outcome.
+
+## When a retry can help
+
+A response has `retryable: true`, `x-should-retry: true` and `retry-after` only if everything that \
+stops the request can end without an operator. So no denial except `EG904` is retryable while a \
+halt, a quarantine or an expired epoch closes the gate as well. For these codes, the answer \
+depends on the situation:
+"""
+
+
 def reasons():
     """Return the page of reason codes."""
     lines = [
         "# Reason codes", "", MADE, "",
         "Each denial has a reason code, in the header `x-epochgate-reason` and in the response "
-        "body. `epochgate explain CODE` prints the meaning of a code. If the lease has expired "
-        "(`EG102`), the response body also lists the reasons why the sidecar could not extend the "
-        "lease. The [runbooks](runbooks/README.md#reason-codes) link each code to the alerts and "
+        "body. `epochgate explain CODE` prints the meaning of a code. "
+        "The [runbooks](runbooks/README.md#reason-codes) link each code to the alerts and "
         "incidents in which it occurs.", "",
-        "The column *retry* says whether the same request can succeed later. In the text, an "
+        "The column *retry* says whether the same request can usually succeed later; see "
+        "[the exceptions](#when-a-retry-can-help). In the text, an "
         "*object* is a signed document: an epoch, a beat, a trust document, or an order "
-        "(`halt` or `clear`).",
+        "(`halt` or `clear`).", "", CAUSES,
+        _rows(("code", "retry", "exception"), ("---",) * 3),
+        _rows(*((f"`{one.code}`", "yes" if one.retryable else "no", note)
+                for one, note in RETRY_NOTES.items())),
     ]  # fmt: skip
     for digit, subject in VALIDATIONS.items():
         group = [reason for reason in Reason if reason.code[2] == digit]

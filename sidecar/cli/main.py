@@ -52,7 +52,7 @@ COMMANDS: dict[str, tuple[str, str]] = {
     ),
     "explain": (
         "sidecar.cli.explain.commands:explain",
-        "Explain a reason code, an alert or an incident.",
+        "Explain a denial, a reason code, an alert or an incident.",
     ),
     "trust": (
         "sidecar.cli.trust.commands:trust",

@@ -88,14 +88,14 @@ def status(
 
 def _print_one(url: str, output: str, *, one_line: bool) -> None:
     value = fetch_state(url)
-    _check_domain(url, value.get("domain"))
+    check_domain(url, value.get("domain"))
     if output == "json":
         console.print_json_line(value) if one_line else print_json(value)
     else:
         _print_state(value)
 
 
-def _check_domain(url: str, found: object) -> None:
+def check_domain(url: str, found: object) -> None:
     """Refuse another gate that has taken the status port of the context's sidecar."""
     wanted = click.get_current_context().meta.get(CONTEXT_DOMAIN, lambda: None)()
     if wanted and found and found != wanted:

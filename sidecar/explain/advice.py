@@ -18,8 +18,8 @@ ADVICE: dict[str, Advice] = {
     "EG102": Advice(
         "The sidecar forwards requests only while it holds a lease. The lease has expired, "
         "because no fresh beat (signed heartbeat) extended it in time.",
-        "Run `epochgate status` to see the causes, and whether anything has expired. `epochgate "
-        "check` tests the peers, the authorities and the clocks."),
+        "Run `epochgate explain --now` to see the cause, and `epochgate status` to see the peers. "
+        "`epochgate check` tests the peers, the authorities and the clocks."),
     "EG103": Advice(
         "The newest beat on a peer is too old to extend the lease.",
         "Check that the authority is running and can reach this peer. `epochgate check` tests "
@@ -102,7 +102,9 @@ ADVICE: dict[str, Advice] = {
         "write to the peer."),
     "EG302": Advice(
         "The sidecar holds a valid lease, but no signed route matches the path of this request.",
-        "Compare the path of the request with the paths in the route table, byte for byte."),
+        "Compare the path of the request with the paths in the route table, byte for byte. "
+        "The wildcards `*` and `**` match no path with `%`, `;`, `//` or a segment of dots, "
+        "because the service could read it as another path. List such a path exactly."),
     "EG303": Advice(
         "The signed route leads to an address to which this sidecar must not forward. If "
         "`listen.upstream` is set, the route must lead to this address. If `listen.transparent` is "

@@ -11,6 +11,7 @@ class Advice(NamedTuple):
 
 
 _CLIENT = "Log the request in the client, or send it to the sidecar with `curl -v`."
+_FIND = "The log line `upstream_failed` and the audit log name the address and the problem."
 
 # fmt: off
 EXCHANGE_ADVICE: dict[str, Advice] = {
@@ -71,15 +72,18 @@ EXCHANGE_ADVICE: dict[str, Advice] = {
         "`timeouts.unread`."),
     "EG020": Advice(
         "The sidecar could not connect to the upstream within `timeouts.connect`.",
-        "Check that the service runs and listens on the address in the signed route table."),
+        "Check that the service runs and listens on the address in the signed route table. "
+        + _FIND),
     "EG021": Advice(
         "The upstream sent a response that is not valid HTTP/1.1, or closed the connection before "
         "the response was complete.",
-        "Read the logs of the service, and send a request directly to its port with `curl -v`."),
+        "Read the logs of the service, and send a request directly to its port with `curl -v`. "
+        + _FIND),
     "EG022": Advice(
         "The upstream responded too slowly. The limits are `timeouts.response` for the start of "
         "the response, `timeouts.stream` for a pause within the response, and `timeouts.total` for "
         "the request and the response together.",
-        "Check the load and the queue length of the service. For slow models, raise the timeout."),
+        "Check the load and the queue length of the service. For slow models, raise the timeout. "
+        + _FIND),
 }
 # fmt: on

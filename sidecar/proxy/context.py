@@ -311,12 +311,13 @@ class ProxyContext:
     def report_failure(
         self, why: Denial, decision_id: str | None, now: Now, *, is_permit: bool
     ) -> None:
-        """Log how an upstream has failed. Record it too, unless the record of a denial says it."""
-        if why.problem is None or not why.problem.address:
+        """Log how an upstream has failed, and record why a permitted request has failed."""
+        if why.problem is not None and why.problem.address:
+            self.observer.on_upstream_failure(why.reason, why.problem, decision_id, now)
+        if not is_permit or decision_id is None:
             return
-        self.observer.on_upstream_failure(why.reason, why.problem, decision_id, now)
-        if is_permit and decision_id is not None:
-            detail = problem_records.detail(decision_id, why, now)
+        detail = problem_records.detail(decision_id, why, now)
+        if detail is not None:
             self.recorder.record_state_change(problem_records.TYPE, detail, now)
 
     def token_header(

@@ -96,6 +96,9 @@ async def test_a_beat_from_the_future_gives_no_lease(world: World) -> None:
 async def test_an_expired_epoch_gives_no_lease(world: World) -> None:
     vouched(world, not_after=clock.now().wall - 1)
     await denied_because(world, Reason.EPOCH_EXPIRED)
+    body = (await world.ask())[2]
+    assert body["error"]["message"].startswith("Denied by epochgate: Epoch has expired (EG109), so")
+    assert body["retryable"] is False
 
 
 @produces(Reason.EPOCH_NOT_YET_VALID)

@@ -5,6 +5,7 @@ from typing import get_args
 
 import pytest
 
+from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.follower.events import Conflict, RoundEnded
 from sidecar.core.lease.quorum import PeerId
@@ -269,3 +270,22 @@ def test_a_cause_that_is_found_after_the_gate_has_closed_is_logged_once(world: W
         snapshot = Snapshot(no_lease_reason=Reason.LEASE_EXPIRED, faults=faults)
         world.observer.on_snapshot(snapshot, builders.now())
     assert [line["causes"] for line in world.lines.read()] == [[], ["EG109"]]
+
+
+def test_failures_of_the_upstream_get_one_line_a_second(world: World) -> None:
+    for ms in (0, 1, 999, 1000):
+        problem = Problem(f"at {ms}", "127.0.0.1:8000")
+        world.observer.on_upstream_failure(Reason.UPSTREAM_INVALID, problem, "id", builders.now(ms))
+    lines = [(line["address"], line["problem"], line["not_logged"]) for line in world.lines.read()]
+    assert lines == [("127.0.0.1:8000", "at 0", 0), ("127.0.0.1:8000", "at 1000", 2)]
+
+
+def test_a_cause_that_time_brings_about_gets_a_line(world: World) -> None:
+    snapshot = replace(running(), trust_expires=builders.now(9000).wall)
+    for ms in (5000, 9000, 9100):
+        world.observer.on_snapshot(snapshot, builders.now(ms))
+    lines = [line for line in world.lines.read() if line["event"] == "gate_state"]
+    assert [(one["cause"], one["retryable"]) for one in lines] == [
+        ("EG102", True),
+        ("EG606", False),
+    ]

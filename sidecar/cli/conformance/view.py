@@ -146,7 +146,7 @@ class View:
         )
         # The last line may be incomplete, because the sidecar is writing it.
         records = [json.loads(line) for line in lines if line[:1] == b"{" and line[-1:] == b"}"]
-        # The record about a failed upstream has the type `lifecycle`, but is no step of it.
+        # The record about a failed request has the type `lifecycle`, but is no step of it.
         return [
             record
             for record in records

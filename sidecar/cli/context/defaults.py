@@ -4,6 +4,7 @@ The values become click's defaults, so commands need not know about contexts. A 
 leaves nothing to fill in does not look for a context.
 """
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -35,15 +36,19 @@ class Default:
         value: Returns the value, or None.
         unless: Options with which the user has chosen another source.
         only_with: If not empty, the value is needed only together with one of these options.
+        only_for: If set, the value is needed only if a word of the command line has this form.
     """
 
     option: str
     value: Callable[["Values"], object]
     unless: tuple[str, ...] = ()
     only_with: tuple[str, ...] = ()
+    only_for: re.Pattern[str] | None = None
 
-    def applies(self, typed: frozenset[str]) -> bool:
-        """Return whether the value is needed, given the options that the user typed."""
+    def applies(self, typed: frozenset[str], words: Sequence[str] = ()) -> bool:
+        """Return whether the value is needed, given the options and words that the user typed."""
+        if self.only_for is not None and not any(map(self.only_for.fullmatch, words)):
+            return False
         is_wanted = not self.only_with or not typed.isdisjoint(self.only_with)
         return is_wanted and typed.isdisjoint((self.option, *self.unless))
 
@@ -51,6 +56,8 @@ class Default:
 def _keys(role: SigningRole, *unless: str) -> Default:
     return Default("--key", lambda values: values.keys(role), unless)
 
+
+DECISION_ID = re.compile(r"[0-9a-fA-F]{16}-[0-9]{1,19}")
 
 _AUTHORITY = Default("--config", lambda values: values.authority_file, unless=("--peer",))
 _SIDECAR = Default("--config", lambda values: values.sidecar_file, unless=("--state",))
@@ -87,6 +94,10 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
     "status": (
         Default("--url", lambda values: values.status_url, unless=("--fleet",)),
         replace(_AUTHORITY, only_with=("--fleet",)),
+    ),
+    "explain": (
+        Default("--url", lambda values: values.status_url, only_with=("--now",)),
+        replace(_AUDIT, option="--audit", only_for=DECISION_ID),
     ),
     **dict.fromkeys(("halt", "halt-check"), (*_PEERS, _keys("halt"))),
     "clear": (*_PEERS, _keys("resume")),
@@ -207,7 +218,7 @@ def default_map(
         for option, one in parameters.items()
         if trial.get_parameter_source(one.name or "") is ParameterSource.COMMANDLINE
     )
-    needed = [default for default in DEFAULTS[name] if default.applies(typed)]
+    needed = [default for default in DEFAULTS[name] if default.applies(typed, arguments)]
     if "--help" in typed or not needed:
         return {}
     return {

@@ -1,23 +1,28 @@
-"""The command `epochgate explain`: prints the runbook of a reason code, an alert or an incident."""
+"""The command `epochgate explain`: explains a denial, a reason code, an alert or an incident."""
 
 import difflib
 import textwrap
+from pathlib import Path
 
 import click
 
-from sidecar.cli.options.common_options import output_option
+from sidecar.cli.context.defaults import DECISION_ID
+from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import USAGE, CliError, print_json, table
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.explain import catalog
 from sidecar.explain.advice import ADVICE
 from sidecar.explain.alerts import ALERTS
+from sidecar.explain.retries import RETRY_NOTES
 from sidecar.explain.runbook import Runbook
 
 _WIDTH = 100
 _EXAMPLES = """\b
 Examples:
   epochgate explain EG102
+  epochgate explain DECISION_ID --audit AUDIT_FOLDER
+  epochgate explain --now
   epochgate explain EpochgateQuorumAtRisk
   epochgate explain expired-epoch
   epochgate explain --list incidents"""
@@ -31,14 +36,43 @@ Examples:
     type=click.Choice(["reasons", "alerts", "incidents"]),
     help="List all reason codes, alerts or incidents.",
 )
+@click.option("--audit", "folders", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
+              help="Audit log in which to look for a decision ID. Can be repeated.")  # fmt: skip
+@click.option("--now", "is_live", is_flag=True,
+              help="Explain why a running sidecar denies requests at the moment.")  # fmt: skip
+@click.option("--url", help="With --now, the URL of the status port of the sidecar.  "
+                            "[default: http://127.0.0.1:17011]")  # fmt: skip
 @output_option
-def explain(name: str | None, listed: str | None, output: str) -> None:
-    """Explain a reason code, an alert or an incident, and say what to do.
+def explain(
+    name: str | None,
+    listed: str | None,
+    folders: tuple[Path, ...],
+    url: str | None,
+    output: str,
+    *,
+    is_live: bool,
+) -> None:
+    """Explain a denial, a reason code, an alert or an incident, and say what to do.
 
     NAME is the reason code of a denial, such as EG102, or its slug, such as lease-expired. It can
     also be the name of an alert or of an incident. Without NAME, the command lists all reason
     codes.
+
+    NAME can also be a decision ID, which clients get in the header x-epochgate-decision-id. The
+    command then reads from the audit log why this request failed. The records are not verified.
+
+    Exit status 1: no log contains the decision ID.
     """
+    is_request = DECISION_ID.fullmatch(name or "") is not None
+    if folders and not is_request:
+        raise CliError("--audit: needs a decision ID, such as 7c5c667cb5e44bc4-222", USAGE)
+    if url is not None and not is_live:
+        raise CliError("--url: names the sidecar for --now; add --now", USAGE)
+    if (is_live and (name or listed)) or (listed and is_request):
+        raise CliError("give only one of NAME, --now and --list", USAGE)
+    if is_live or is_request:
+        _print_finding(name, folders, url, output)
+        return
     if name is None:
         _list(listed, output)
         return
@@ -50,6 +84,25 @@ def explain(name: str | None, listed: str | None, output: str) -> None:
         return
     _print_reason(BY_CODE[runbook.name]) if runbook.name in BY_CODE else _print_runbook(runbook)
     _print_related(runbook)
+
+
+def _print_finding(
+    decision_id: str | None, folders: tuple[Path, ...], url: str | None, output: str
+) -> None:
+    # Imported here: explaining a code needs neither audit logs nor HTTP.
+    from sidecar.cli import status  # noqa: PLC0415
+    from sidecar.cli.explain import findings  # noqa: PLC0415
+
+    if decision_id is None:
+        finding = findings.of_sidecar(url or status.DEFAULT_URL)
+    elif folders:
+        finding = findings.of_request(decision_id.lower(), folders)
+    else:
+        raise CliError("--audit: is missing; give the folder `audit.dir` of the sidecar", USAGE)
+    if output == "json":
+        print_json(finding.as_json())
+    else:
+        console.print_text(*finding.lines())
 
 
 def _list(listed: str | None, output: str) -> None:
@@ -95,6 +148,8 @@ def _print_reason(reason: Reason) -> None:
         f"Status      {reason.status}",
         f"Retryable   {_yes_no(reason)}",
     )
+    if reason in RETRY_NOTES:
+        console.print_text(f"            {RETRY_NOTES[reason]}")
 
 
 def _print_runbook(runbook: Runbook) -> None:
@@ -152,6 +207,7 @@ def _as_json(runbook: Runbook) -> dict[str, object]:
         "title": reason.title,
         "status": reason.status,
         "retryable": reason.retryable,
+        "retry_note": RETRY_NOTES.get(reason),
         "validation": reason.validation,
         "means": ADVICE[reason.code].means,
         "check": ADVICE[reason.code].check,

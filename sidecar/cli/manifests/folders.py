@@ -58,3 +58,13 @@ def _may_be(file: Path, kinds: Sequence[str]) -> bool:
         return kind in kinds
     version = root.items.get("apiVersion") if isinstance(root, Table) else None
     return isinstance(version, Scalar) and (version.text or "").startswith(_GROUP)
+
+
+def unknown_kind(file: Path) -> Problem:
+    """Return the problem of a manifest that `find` has returned because its kind is misspelt."""
+    kind, root, _ = manifest.parse(file, manifest.read_file(file))
+    node = root.items.get("kind") if isinstance(root, Table) else None
+    if node is None:
+        return Problem("kind", "is missing", str(file))
+    known = [name for name in file_kind.BY_NAME if name.isalpha()]
+    return Problem("kind", f"{kind[:64]!r} is unknown{manifest.suggest(kind, known)}", node.origin)

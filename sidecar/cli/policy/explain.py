@@ -11,6 +11,7 @@ from sidecar.cli.output import console
 from sidecar.cli.policy import cases, request
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.trace import Check, Outcome, Step, Trace, context_of, reason_without_rules
+from sidecar.core.decision.problem import of_special_path
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
@@ -142,9 +143,12 @@ class Explanation:
             return
         step = self._deciding_step
         if step is None:
-            yield "no rule matches, so the request is denied"
-            return
-        yield f"rule {step.rule.name}: {_why(step)}"
+            denies = "the policy denies it" if self._decision.observed else "the request is denied"
+            yield f"no rule matches, so {denies}"
+            if special := of_special_path(self._fixture.head.path, "rule"):
+                yield special.detail
+        else:
+            yield f"rule {step.rule.name}: {_why(step)}"
         if self._decision.message:
             yield f"message to the client: {self._decision.message}"
         if self._decision.observed:
@@ -159,6 +163,8 @@ def _check_agreement(steps: list[Step], decision: Expected) -> None:
     clause = last.clause if last is not None else None
     failed = last is not None and last.outcome is Outcome.FAILED
     reason = Reason.POLICY_INVALID if failed else Reason.POLICY_DENY
+    if rule is None and any(step.checks[-1].what == "upgrade" for step in steps):
+        reason = Reason.UPGRADE_UNSUPPORTED
     explained = (rule, clause, None if permitted else reason.code)
     if explained != (decision.rule, decision.clause, decision.reason):
         raise console.CliError(

@@ -15,6 +15,7 @@ from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
 from sidecar.cli.up.gate_epoch import GateEpoch
 from sidecar.core import canonical
+from sidecar.core.reason import BY_CODE
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RuleBody
 
@@ -78,8 +79,10 @@ def describe_state(state: Mapping[str, Any]) -> str:
     if state["reason"] is None:
         parts = ", ".join(f"{halt['scope']}:{halt['value']}" for halt in halts)
         return f"The gate is open, except for {parts}." if parts else "The gate is open."
-    advice = f"To resume: {clear}" if halts else f"See: epochgate explain {state['reason']}"
-    return f"The gate is closed: {state['title']} ({state['reason']}). {advice}"
+    cause = BY_CODE.get(state.get("cause") or "")
+    code, title = (cause.code, cause.title) if cause else (state["reason"], state["title"])
+    advice = f"To resume: {clear}" if halts else f"See: epochgate explain {code}"
+    return f"The gate is closed: {title} ({code}). {advice}"
 
 
 def new_warnings(log: BinaryIO) -> Iterator[str]:

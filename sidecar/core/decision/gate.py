@@ -121,7 +121,7 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
         partial_halts is not None
         and partial_halts.check_request(snapshot.routes, route.name, head) is not None
     ):
-        decision = _check_partial_halts(snapshot, partial_halts, route, head)
+        decision = check_partial_halts(snapshot, partial_halts, route, head)
         if decision is not None:
             return decision
     policy = snapshot.policy
@@ -139,7 +139,7 @@ def deny_unrouted(snapshot: Snapshot, head: RequestHead) -> Denial:
     return Denial(Reason.ROUTE_UNKNOWN, snapshot, None, None, problem)
 
 
-def _check_partial_halts(
+def check_partial_halts(
     snapshot: Snapshot, partial_halts: PartialHalts, route: Route, head: RequestHead
 ) -> Permit | Denial | None:
     """Decide about a request that a partial halt, the scope of the epoch or a budget matches.
@@ -295,7 +295,7 @@ def recheck(snapshot: Snapshot, permit: Permit, head: RequestHead, now: Now) -> 
         if partial_halts.check_request(snapshot.routes, permit.route.name, head) is None:
             return closed
         # The halt takes precedence over an expired lease, which would permit the exchange to drain.
-        halted = _check_partial_halts(snapshot, partial_halts, permit.route, head)
+        halted = check_partial_halts(snapshot, partial_halts, permit.route, head)
         return halted.reason if isinstance(halted, Denial) else closed
     decision = decide(snapshot, head, now)
     match decision:

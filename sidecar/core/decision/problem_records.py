@@ -7,7 +7,7 @@ The record of a denial has annotations, each only if it adds something to the re
     denial-retryable  `true` or `false`, if the client was told something else than is usual
     upstream-address  the address that the gate tried
 
-An outcome has no annotations. So if the upstream fails after a permit, a record of the type
+An outcome has no annotations. So if a request fails after its permit, a record of the type
 `lifecycle`, which all releases can read, follows the outcome. Its detail has the same names:
 
     {"decision_id": "7c5c667cb5e44bc4-222", "reason": "EG021", "upstream-address": "127.0.0.1:8000",
@@ -46,9 +46,10 @@ def annotations(denial: Denial, now: Now) -> dict[str, str]:
     return found
 
 
-def detail(decision_id: str, failure: Denial, now: Now) -> dict[str, Json]:
-    """Return the detail of the record about a request that failed after its permit."""
-    return {"decision_id": decision_id, "reason": failure.reason.code, **annotations(failure, now)}
+def detail(decision_id: str, failure: Denial, now: Now) -> dict[str, Json] | None:
+    """Return the detail of the record about a failed permit; None if its outcome says it all."""
+    found = annotations(failure, now)
+    return {"decision_id": decision_id, "reason": failure.reason.code, **found} if found else None
 
 
 def decision_id_in(record: Record) -> str | None:

@@ -157,3 +157,11 @@ def test_help_ends_with_an_example(command: str) -> None:
 
 def test_the_command_group_is_registered() -> None:
     assert CliRunner().invoke(epochgate, ["policy", "check", str(OPENAI)]).exit_code == 0
+
+
+@pytest.mark.parametrize("version", ["v1alpha1", "v1"])
+def test_test_refuses_a_misspelt_kind_in_a_folder(tmp_path: Path, version: str) -> None:
+    (tmp_path / "a.yaml").write_text(f"apiVersion: epochgate.io/{version}\nkind: GatePolicyTets\n")
+    done = CliRunner().invoke(policy, ["test", str(tmp_path)])
+    assert done.exit_code == 65
+    assert "'GatePolicyTets' is unknown; did you mean GatePolicyTest?" in done.stderr

@@ -9,7 +9,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sidecar.cli.policy.commands import policy
-from tests.cli.policy.made import CHAT, MODELS, policy_file, table_file
+from tests.cli.policy.made import CHAT, MODELS, TABLE, policy_file, table_file
 
 CANARY = "'x-canary' in request.headers && request.headers['x-canary'] == 'true'"
 DENY = (
@@ -120,3 +120,35 @@ def test_budgets_deny_before_rules_are_evaluated(tmp_path: Path) -> None:
         "the budgets of the policy do not list the model or tenant of the request"
     ]
     assert told(CliRunner().invoke(policy, [*words, "-H", "x-tenant: acme"]))["rule"] == "chat"
+
+
+def because(folder: Path, *words: str, **spec: str) -> tuple[str, str]:
+    """Return the decision about a request, and the reasons that are given for it."""
+    file = policy_file(folder, "p", [CHAT, MODELS], **spec)
+    table = table_file(folder, TABLE.replace("{tenant: x-tenant}", "{model: x-model}"))
+    said = ["explain", str(file), "--routes", str(table), "-o", "json", *words]
+    value = told(CliRunner().invoke(policy, said))
+    return value["decision"], "\n".join(value["because"])
+
+
+FROM_BODY = {"model": "{from: body, maxBytes: 4KiB}", "budgets": "{models: [a, b]}"}
+
+
+def test_a_request_without_a_model_in_its_body_is_explained_by_its_rule(tmp_path: Path) -> None:
+    decision, reasons = because(tmp_path, "--path", "/v1/models", **FROM_BODY)
+    assert (decision, reasons.partition(":")[0]) == ("permit", "rule models")
+
+
+def test_a_request_with_two_models_is_explained_by_them(tmp_path: Path) -> None:
+    both = ("-H", "x-model: a", "--set", "request.body.model=b")
+    decision, reasons = because(tmp_path, *CHATS, *both, model=FROM_BODY["model"])
+    assert (decision, "name two models" in reasons) == ("deny", True)
+
+
+def test_a_percent_sign_that_keeps_a_path_from_its_route_is_named(tmp_path: Path) -> None:
+    assert "a percent sign (%)" in because(tmp_path, "--path", "/v1/models/a%2Fb")[1]
+
+
+def test_a_handshake_that_no_rule_names_is_explained(tmp_path: Path) -> None:
+    upgrade = ("-H", "connection: upgrade", "-H", "upgrade: websocket")
+    assert because(tmp_path, "--path", "/v1/models", *upgrade)[0] == "deny"

@@ -152,3 +152,20 @@ def test_a_rollout_has_the_effect_of_its_differences() -> None:
     assert only(widened, wider).effect is LOOSENS
     assert only(wider, widened).effect is TIGHTENS
     assert compare(new, old)[-1].what == "removed"
+
+
+DRAINING = with_(ALL, in_flight=DrainBody(5000))
+
+
+def test_moving_a_rule_with_a_longer_in_flight_to_the_front_loosens() -> None:
+    change = only(body(CHAT, DRAINING), body(DRAINING, CHAT))
+    assert change.effect is LOOSENS
+    assert change.after.endswith("running requests may outlive the lease by 5000 ms, not 0 ms")
+    assert only(body(DRAINING, CHAT), body(CHAT, DRAINING)).effect is TIGHTENS
+
+
+def test_handing_requests_to_a_rule_with_a_longer_in_flight_does_not_only_tighten() -> None:
+    wide = with_(CHAT, methods=())
+    assert only(body(CHAT, DRAINING), body(DRAINING)).effect is EITHER
+    assert only(body(wide, DRAINING), body(CHAT, DRAINING)).effect is EITHER
+    assert only(body(DRAINING, CHAT), body(DRAINING)).effect is TIGHTENS

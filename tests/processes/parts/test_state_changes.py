@@ -227,3 +227,9 @@ def test_a_new_trust_document_is_recorded_with_its_predecessor() -> None:
     transitions.on_notification(TrustAdopted(2, "b" * 64, "a" * 64, b"{}"))
     detail = {"version": 2, "sha256": "b" * 64, "prev": "a" * 64, "envelope": "{}"}
     assert recorder.written == [("trust", detail)]
+
+
+def test_a_transition_names_the_cause_of_an_expired_lease() -> None:
+    transitions, recorder, _ = made()
+    transitions.check_snapshot(replace(running(-1), cause=Reason.POLICY_INVALID))
+    assert recorder.written[-1][1]["cause"] == "EG203"

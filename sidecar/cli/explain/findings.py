@@ -1,0 +1,147 @@
+"""What `epochgate explain` says about one request, or about the state of a running sidecar."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from sidecar.audit.read import journal_set, query
+from sidecar.audit.read.query import RecordFilter
+from sidecar.cli import status
+from sidecar.cli.options.journal_options import format_time, progress_reporter
+from sidecar.cli.output import console
+from sidecar.cli.output.console import BAD_DATA, CliError
+from sidecar.core.decision import problem_records
+from sidecar.core.decision.explanation import Explanation
+from sidecar.core.log import record
+from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, StateChangeRecord
+from sidecar.core.reason import BY_CODE
+from sidecar.explain.advice import ADVICE
+
+_ENDS = {
+    "permit": "permitted and answered",
+    "abort": "permitted, but ended early",
+    "error": "permitted, but failed",
+    "late": "permitted, but aborted because it was sent after the lease had expired",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """What happened to a request, or what happens to all requests now.
+
+    Attributes:
+        subject: The request or the sidecar that this is about.
+        result: What happened, in a few words.
+        code: The reason code, or None if nothing went wrong.
+        noted: Cause, problem, address and advice on retries, by the names of their annotations.
+        rule: The rule of the policy that decided, or None.
+    """
+
+    subject: str
+    result: str
+    code: str | None
+    noted: Mapping[str, object]
+    rule: str | None = None
+
+    @property
+    def explanation(self) -> Explanation | None:
+        """What clients were told; None without a reason code that this version knows."""
+        reason = BY_CODE.get(self.code or "")
+        if reason is None:
+            return None
+        cause = BY_CODE.get(str(self.noted.get(record.CAUSE_ANNOTATION)), reason)
+        said = self.noted.get(record.RETRYABLE_ANNOTATION)
+        return Explanation(reason, cause, "", reason.retryable if said is None else said == "true")
+
+    def as_json(self) -> dict[str, object]:
+        """Return the finding for JSON output."""
+        told = self.explanation
+        advice = ADVICE[told.cause.code] if told else None
+        return {
+            "subject": self.subject,
+            "result": self.result,
+            "reason": self.code,
+            "cause": told.cause.code if told else None,
+            "why": told.summary if told else self.code,
+            "rule": self.rule,
+            "address": self.noted.get(record.ADDRESS_ANNOTATION),
+            "problem": self.noted.get(record.PROBLEM_ANNOTATION),
+            "retryable": told.retryable if told else None,
+            "means": advice.means if advice else None,
+            "check": advice.check if advice else None,
+        }
+
+    def lines(self) -> Iterator[str]:
+        """Yield the finding as text."""
+        values = self.as_json()
+        values["retryable"] = {True: "yes", False: "no"}.get(values["retryable"])  # type: ignore[call-overload]
+        labels = {
+            "why": "Why", "rule": "Rule", "address": "Address", "problem": "Problem",
+            "retryable": "Retryable", "means": "Meaning", "check": "What to do",
+        }  # fmt: skip
+        yield f"{self.subject}: {self.result}"
+        rows = [f"{label:<12}{values[key]}" for key, label in labels.items() if values[key]]
+        yield from ["", *rows] if rows else []
+
+
+def of_sidecar(url: str) -> Finding:
+    """Return why a running sidecar denies all requests, or that it does not.
+
+    Raises:
+        CliError: The status port can't be reached, or is not that of a sidecar.
+    """
+    state = status.fetch_state(url)
+    status.check_domain(url, state.get("domain"))
+    if "state" not in state or "reason" not in state:
+        raise CliError(f"{url}: is no status port of a sidecar; use `epochgate status`", BAD_DATA)
+    code, retryable = state["reason"], state.get("retryable")
+    noted = {
+        record.CAUSE_ANNOTATION: state.get("cause"),
+        record.RETRYABLE_ANNOTATION: None if retryable is None else str(retryable).lower(),
+    }
+    effect = "the gate is closed" if code else "the gate is open, and the policy decides"
+    return Finding(url, f"{state['state']}; {effect}", str(code) if code else None, noted)
+
+
+def of_request(decision_id: str, folders: Sequence[Path]) -> Finding:
+    """Return what the audit logs say about a request. The records are not verified.
+
+    Raises:
+        CliError: No log contains the decision.
+    """
+    wanted = RecordFilter(request=decision_id)
+    for log in journal_set.find_distinct(folders):
+        found = [entry for _, entry in query.search(log, wanted, progress_reporter())]
+        console.show_progress("")
+        if found and isinstance(found[0], DecisionRecord):
+            return _of_records(found[0], found[1:])
+    raise CliError(
+        f"{', '.join(map(str, folders))}: no record of the decision {decision_id}; each pod "
+        "records only its own decisions, so give its audit folder with --audit",
+        1,
+    )
+
+
+def _of_records(decision: DecisionRecord, later: Sequence[Record]) -> Finding:
+    request = f"{decision.method} {decision.path}".strip() or "a malformed request"
+    subject = f"{request} at {format_time(decision.ts)}"
+    rule = decision.rule and decision.rule + (f" ({decision.clause})" if decision.clause else "")
+    finding = Finding(subject, "denied", decision.reason, decision.annotations or {}, rule)
+    if decision.decision == "deny":
+        is_upstream = record.ADDRESS_ANNOTATION in finding.noted
+        return replace(finding, result="not forwarded") if is_upstream else finding
+    outcome = next((one for one in later if isinstance(one, OutcomeRecord)), None)
+    if outcome is None:
+        result = "permitted; it is still running, or the sidecar ended before it"
+    elif outcome.is_delegated:
+        result = "permitted, and forwarded by another proxy"
+    elif outcome.outcome == "abort" and outcome.reason is None:
+        result = "permitted, but the client disconnected"
+    else:
+        result = _ENDS[outcome.outcome] + (f" (status {outcome.status})" if outcome.status else "")
+    if outcome is None or outcome.reason is None:
+        observed = "; only observe mode let it through" if decision.is_observed else ""
+        return replace(finding, result=result + observed, noted={})
+    notes = (one for one in later if problem_records.decision_id_in(one))
+    noted = next((one.detail for one in notes if isinstance(one, StateChangeRecord)), {})
+    return replace(finding, result=result, code=outcome.reason, noted=noted)
