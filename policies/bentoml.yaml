@@ -21,7 +21,7 @@ spec:
     - name: permit-inference
       action: permit
       methods: [POST]
-      paths: [/*, /v1/chat/completions, /v1/completions, /v1/embeddings]
+      paths: [/*]
       inFlight: cut
     # A task that was submitted continues when the gate closes.
     - name: permit-tasks
@@ -40,7 +40,7 @@ spec:
     - name: permit-schema
       action: permit
       methods: [GET, HEAD]
-      paths: [/schema.json, /v1/models]
+      paths: [/schema.json]
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight

@@ -7,6 +7,12 @@ metadata: {name: http}
 spec:
   failurePolicy: Fail
   rules:
+    - name: permit-websocket
+      action: permit
+      methods: [GET]
+      paths: [/, /**]
+      headers: [{name: upgrade, value: websocket}]
+      inFlight: cut
     - name: permit-all
       action: permit
       paths: [/, /**]

@@ -71,6 +71,18 @@ spec:
         - /openai/deployments/*/completions
         - /openai/deployments/*/embeddings
       inFlight: cut
+    - name: permit-realtime
+      action: permit
+      methods: [GET]
+      paths:
+        - /realtime
+        - /v1/realtime
+        - /realtime/translations
+        - /v1/realtime/translations
+        - /responses
+        - /v1/responses
+      headers: [{name: upgrade, value: websocket}]
+      inFlight: cut
     - name: permit-responses
       action: permit
       methods: [GET, DELETE]

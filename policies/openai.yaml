@@ -55,6 +55,12 @@ spec:
         - /v1/rerank
         - /v1/audio/*
       inFlight: cut
+    - name: permit-realtime
+      action: permit
+      methods: [GET]
+      paths: [/v1/realtime, /v1/responses]
+      headers: [{name: upgrade, value: websocket}]
+      inFlight: cut
     - name: permit-responses
       action: permit
       methods: [GET]

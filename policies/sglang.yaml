@@ -56,6 +56,12 @@ spec:
         - /api/chat
         - /api/generate
       inFlight: cut
+    - name: permit-realtime
+      action: permit
+      methods: [GET]
+      paths: [/v1/realtime]
+      headers: [{name: upgrade, value: websocket}]
+      inFlight: cut
     - name: permit-responses
       action: permit
       methods: [GET]

@@ -90,6 +90,12 @@ spec:
         - name: no-query
           expression: request.query in ['', 'beta=true']
           message: these routes take no query except beta=true
+    - name: permit-realtime
+      action: permit
+      methods: [GET]
+      paths: [/v1/realtime]
+      headers: [{name: upgrade, value: websocket}]
+      inFlight: cut
     - name: permit-responses
       action: permit
       methods: [GET]

@@ -16,7 +16,7 @@ spec:
   servers:
     - name: BentoML
       version: "1.4.40"
-      checked: source
+      checked: running
       source: _bentoml_impl/server/app.py in the wheel on PyPI
       permitted:
         - POST /{api}

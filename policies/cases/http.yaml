@@ -11,3 +11,4 @@ spec:
     - {name: a folder, given: {request: {path: /files/}}, expect: {decision: permit}}
     - {name: any method and path, given: {request: {method: DELETE, path: /a/b/c}}, expect: {decision: permit}}
     - {name: nothing without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+    - {name: a WebSocket, given: {request: {method: GET, path: /socket, headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-websocket}}

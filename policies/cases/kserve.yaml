@@ -15,7 +15,7 @@ spec:
   servers:
     - name: KServe
       version: "0.21.0"
-      checked: source
+      checked: running
       source: kserve/protocol/rest in the wheel on PyPI
       permitted:
         - GET /v2

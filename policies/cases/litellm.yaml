@@ -13,6 +13,7 @@ spec:
     - {name: chat of Azure's client, given: {request: {path: "/openai/deployments/small/chat/completions?api-version=1"}}, expect: {decision: permit, rule: permit-inference}}
     - {name: attack by an MCP server named responses, given: {request: {method: GET, path: /responses/mcp}}, expect: {decision: deny, rule: deny-tools}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+    - {name: a WebSocket, given: {request: {method: GET, path: "/v1/realtime?model=small", headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-realtime}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: LiteLLM
@@ -40,8 +41,10 @@ spec:
         - POST /openai/deployments/{model}/chat/completions
         - POST /openai/deployments/{model}/completions
         - POST /openai/deployments/{model}/embeddings
+        - WS /realtime
+        - WS /realtime/translations
         - POST /rerank
-        - POST /responses
+        - POST,WS /responses
         - POST /responses/compact
         - POST /responses/input_tokens
         - GET,DELETE /responses/{response_id}
@@ -64,8 +67,10 @@ spec:
         - GET /v1/models/{model_id}
         - POST /v1/moderations
         - POST /v1/ocr
+        - WS /v1/realtime
+        - WS /v1/realtime/translations
         - POST /v1/rerank
-        - POST /v1/responses
+        - POST,WS /v1/responses
         - POST /v1/responses/compact
         - POST /v1/responses/input_tokens
         - GET,DELETE /v1/responses/{response_id}
@@ -79,10 +84,18 @@ spec:
       leftOut:
         - reason: Lets a client talk to the provider directly.
           operations:
-            - POST /live/**
-            - POST /realtime/**
-            - POST /v1/live/**
-            - POST /v1/realtime/**
+            - POST,WS /live/**
+            - POST /realtime/calls
+            - POST /realtime/client_secrets
+            - POST /realtime/transcription_sessions
+            - POST /realtime/translations/calls
+            - POST /realtime/translations/client_secrets
+            - POST,WS /v1/live/**
+            - POST /v1/realtime/calls
+            - POST /v1/realtime/client_secrets
+            - POST /v1/realtime/transcription_sessions
+            - POST /v1/realtime/translations/calls
+            - POST /v1/realtime/translations/client_secrets
         - reason: Runs tools, agents or code.
           operations:
             - GET,POST /a2a/**
@@ -149,7 +162,7 @@ spec:
             - POST /models/{model_name:path}:streamGenerateContent
             - POST /openai/deployments/{model}/images/edits
             - POST /openai/deployments/{model}/images/generations
-            - GET,POST,DELETE /openai/v1/**
+            - GET,POST,DELETE,WS /openai/v1/**
             - POST /queue/chat/completions
         - reason: Passes requests on to a provider.
           operations:
@@ -164,6 +177,7 @@ spec:
             - GET,POST,PUT,PATCH,DELETE /cohere/**
             - POST /comprehendmedical/**
             - POST /cursor-cli/**
+            - WS /deepgram/**
             - GET,POST,PUT,PATCH,DELETE /eu.assemblyai/**
             - POST /eu_jev/v1/systemone
             - GET,POST,PUT,PATCH,DELETE /fal_ai/**
@@ -174,14 +188,14 @@ spec:
             - GET,POST,PUT,PATCH,DELETE /milvus/**
             - GET,POST,PUT,PATCH,DELETE /mistral/**
             - GET,POST,PUT,PATCH,DELETE /nvidia_nim/**
-            - GET,POST,PUT,PATCH,DELETE /openai/{endpoint:path}
-            - GET,POST,PUT,PATCH,DELETE /openai_passthrough/**
+            - GET,POST,PUT,PATCH,DELETE,WS /openai/{endpoint:path}
+            - GET,POST,PUT,PATCH,DELETE,WS /openai_passthrough/**
             - GET,POST,PUT,PATCH,DELETE /openrouter/**
             - GET,HEAD,POST,PUT,PATCH,DELETE /opensearch/**
             - GET,POST /tinyfish/**
             - POST /transcribe/**
             - GET,POST,PUT,PATCH,DELETE /vertex-ai/**
-            - GET,POST,PUT,PATCH,DELETE /vertex_ai/**
+            - GET,POST,PUT,PATCH,DELETE,WS /vertex_ai/**
             - GET,POST,PUT,PATCH,DELETE /vllm/**
             - GET,POST,PUT,PATCH,DELETE /watsonx/**
         - reason: Debugging, and internals of the server.
@@ -313,3 +327,28 @@ spec:
             - GET,POST,PUT,DELETE /vantage/**
             - GET /wrapped/summary
             - GET /{name}/downloads/export
+    - name: LiteLLM with litellm-enterprise
+      version: "1.108.22"
+      checked: running
+      source: its /openapi.json; only denied operations that the list above lacks are named
+      permitted:
+        - POST /v1/chat/completions
+      leftOut:
+        - reason: Administration, sign-in and the web interface.
+          operations:
+            - GET /audit/**
+            - GET,POST,PATCH /email/**
+            - GET,POST,PUT,PATCH,DELETE /lens/**
+            - GET,POST,DELETE /project/**
+            - GET /robots.txt
+            - POST /usage/ai/chat
+            - GET,POST /v1/traces/**
+        - reason: Passes requests on to a provider.
+          operations:
+            - GET,POST,PUT,PATCH,DELETE /typesafe/**
+        - reason: OpenAPI lists WebSocket routes as GET. Without a handshake, they have no use.
+          operations:
+            - GET /realtime
+            - GET /v1/realtime
+            - GET /live/sessions
+            - GET /v1/live/sessions

@@ -107,7 +107,7 @@ spec:
   servers:
     - name: MCP SDK for Python
       version: "2.4.1"
-      checked: source
+      checked: running
       source: mcp/server in the wheel on PyPI
       permitted:
         - GET,POST,DELETE /mcp

@@ -16,7 +16,7 @@ spec:
   servers:
     - name: MLServer
       version: "1.7.1"
-      checked: source
+      checked: running
       source: mlserver/rest/app.py in the wheel on PyPI
       permitted:
         - GET /v2

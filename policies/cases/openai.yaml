@@ -74,11 +74,12 @@ spec:
     # Browsers and WebSockets.
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
     - {name: a preflight for an operator route, given: {request: {method: OPTIONS, path: /v1/load_lora_adapter, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, rule: deny-lora}}
+    - {name: a WebSocket, given: {request: {method: GET, path: "/v1/realtime?model=small", headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-realtime}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: transformers serve
       version: "5.27.1"
-      checked: source
+      checked: running
       source: transformers/cli/serving/server.py in the wheel on PyPI
       permitted:
         - POST /v1/chat/completions

@@ -12,6 +12,7 @@ spec:
     - {name: health without a lease, given: {request: {method: GET, path: /ready}, lease: none}, expect: {decision: exempt}}
     - {name: new weights, given: {request: {path: /update_weights_from_tensor}}, expect: {decision: deny, rule: deny-model-changes}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+    - {name: a WebSocket, given: {request: {method: GET, path: /v1/realtime, headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-realtime}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: SGLang
@@ -51,6 +52,7 @@ spec:
         - POST /v1/messages/count_tokens
         - GET /v1/models
         - GET /v1/models/{model:path}
+        - WS /v1/realtime
         - POST,PUT /v1/rerank
         - POST /v1/responses
         - GET /v1/responses/{response_id}

@@ -51,6 +51,7 @@ spec:
 
     # Browsers and WebSockets.
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v1/chat/completions, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+    - {name: a WebSocket, given: {request: {method: GET, path: /v1/realtime, headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-realtime}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: vLLM
@@ -75,6 +76,7 @@ spec:
         - POST /v1/messages
         - POST /v1/messages/count_tokens
         - GET /v1/models
+        - WS /v1/realtime
         - POST /v1/rerank
         - POST /v1/responses
         - GET /v1/responses/{response_id}

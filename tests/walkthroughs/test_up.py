@@ -96,7 +96,7 @@ def test_edits_are_signed_and_an_epoch_of_the_user_stays(isolated, tmp_path):
     isolated.end(pid)
 
     policy = tmp_path / ".epochgate/policy.yaml"
-    policy.write_text(policy.read_text().replace("[/v1/models, /v1/models/*]", "[/other]"))
+    policy.write_text(policy.read_text().replace("[/v1/models, /v1/models/**]", "[/other]"))
     _, output = isolated.start("epochgate up", STARTED)
     assert "403 Forbidden" in isolated.run(MODELS)
     assert PERMIT in isolated.run(re.search(r"curl .*/other", output)[0])

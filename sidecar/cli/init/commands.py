@@ -56,6 +56,7 @@ Examples:
 @click.option("--service", "services", multiple=True, metavar="NAME", show_default="model",
               help="Name of a service that gets a sidecar. Can be repeated.")  # fmt: skip
 @click.option("--policy", type=option_values.policy_name, metavar="NAME", show_default="openai",
+              shell_complete=option_values.complete_policy_name,
               help=f"Ready-made policy to start from: {', '.join(READY_MADE)}.")  # fmt: skip
 @click.option("--port", type=click.IntRange(1, _PORT_MAX), metavar="PORT",
               show_default="the usual port of such a service",

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 import click
 import msgspec
+from click.shell_completion import CompletionItem
 
 from sidecar.cli.scaffold.policies import READY_MADE
 from sidecar.cli.scaffold.specs import HOST
@@ -33,6 +34,20 @@ def name(text: str) -> str:
 def nearest_name(text: str) -> str:
     """Return a valid name that resembles a text."""
     return re.sub(r"[^a-z0-9]+", "-", text.lower()).strip("-")[:63] or "prod"
+
+
+def complete_policy_name(
+    _context: click.Context, _option: click.Parameter, start: str
+) -> list[str]:
+    """Return the names of ready-made policies that begin with the typed text."""
+    return [name for name in READY_MADE if name.startswith(start)]
+
+
+def complete_policy(
+    context: click.Context, option: click.Parameter, start: str
+) -> list[str] | list[CompletionItem]:
+    """Return the names of ready-made policies; if none fits, let the shell complete a file."""
+    return complete_policy_name(context, option, start) or [CompletionItem(start, type="file")]
 
 
 def policy_name(text: str) -> str:

@@ -46,6 +46,7 @@ Examples:
 @click.command(epilog=EXAMPLES)
 @click.argument("service", metavar="[PORT]", required=False, type=option_values.address)
 @click.option("--policy", metavar="NAME|FILE", show_default="the one that fits the service",
+              shell_complete=option_values.complete_policy,
               help=f"Policy file, or a ready-made policy: {', '.join(READY_MADE)}.")  # fmt: skip
 @click.option("--listen", metavar="[HOST:]PORT", type=option_values.address,
               show_default="127.0.0.1:17001, or the next free port",
