@@ -214,7 +214,7 @@ def _suites(
         elif file in places:
             problems.append(_without_cases(file))
         else:
-            console.print_text(f"warning: {file}: skipped, because its kind is unknown", err=True)
+            problems.append(folders.unknown_kind(file))
     if problems:
         raise ResourceError(list(dict.fromkeys(problems)))
     return suites
