@@ -5,6 +5,7 @@ import socket
 
 from sidecar.cli.cluster import trial_peers
 from sidecar.cli.scaffold import accounts
+from sidecar.injector.names import SHARED_TOKEN_KEY
 from tests.kubernetes.end_to_end.workload import Workload
 from tests.kubernetes.node.images import ROOT
 from tests.kubernetes.release import GATED, NAME, NAMESPACE, POD_SECURITY
@@ -76,9 +77,9 @@ class Fleet:
             "stringData": {"reader": password},
         }
         self.api.create({"kind": "Secret", **secret}, NAMESPACE)
-        self.api.patch(
-            "Secret", "epochgate-credentials", {"stringData": {"reader": password}}, MODELS
-        )
+        # The gate needs some token to start. The store refuses this one, which closes no gate.
+        shared = {"reader": password, SHARED_TOKEN_KEY: "0" * 64}
+        self.api.patch("Secret", "epochgate-credentials", {"stringData": shared}, MODELS)
         master = accounts.read_password(self.deployment / accounts.MASTER_FILE)
         rule = accounts.account_rule("prod", accounts.READER, password, accounts.READER)
         assert self.ask_peers(*trial_peers.login(master), "ACL", "SETUSER", rule) == [True] * 3
