@@ -1,6 +1,7 @@
 """What a client is told about a denial or an error of the upstream, whatever its protocol."""
 
 from dataclasses import dataclass
+from functools import lru_cache
 
 from sidecar.core.decision.explanation import Explanation, explain
 from sidecar.core.decision.gate import Denial
@@ -42,20 +43,19 @@ class Failure:
     @property
     def text(self) -> str:
         """The sentence that an SDK shows in its error."""
-        return f"{self._start}: {self._explanation.text}"
+        return _texts(self.reason, self.cause, self.message)[0]
 
     @property
     def detail(self) -> str:
         """The member `detail` of the problem document."""
-        return f"{self._start}: {self._explanation.slug_text}"
+        return _texts(self.reason, self.cause, self.message)[1]
 
-    @property
-    def _explanation(self) -> Explanation:
-        return Explanation(self.reason, self.cause or self.reason, self.message, self.retryable)
 
-    @property
-    def _start(self) -> str:
-        return "The upstream failed" if self.is_upstream else "Denied by epochgate"
+@lru_cache(maxsize=64)  # a closed gate gives the same texts to all clients
+def _texts(reason: Reason, cause: Reason | None, message: str) -> tuple[str, str]:
+    start = "The upstream failed" if reason in UPSTREAM_REASONS else "Denied by epochgate"
+    told = Explanation(reason, cause or reason, message, retryable=False)
+    return f"{start}: {told.text}", f"{start}: {told.slug_text}"
 
 
 def describe(why: Denial, now: Now) -> Failure:
