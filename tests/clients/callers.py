@@ -128,8 +128,8 @@ def _by_status(cut):
 HUGGINGFACE = _sdk(
     "huggingface", "huggingface-hub==2.8.0", title="huggingface_hub, TGI's API", policy="tgi",
     arguments=("generate",), permitted="`text_generation`, stream",
-    forbidden=Report("HfHubHTTPError"), denied=Report("OverloadedError"),
-    cut=Report("OverloadedError"),
+    forbidden=Report("HfHubHTTPError"), denied=Report("UnknownError"),
+    cut=Report("UnknownError"),
 )  # fmt: skip
 MCP = _sdk(
     "mcp", "mcp==2.4.1", title="MCP SDK, newest revision", policy="mcp", arguments=("auto",),
