@@ -38,7 +38,7 @@ SUBTLE = (
              GATE, "if not drain_ms:", "if True:"),
     Breakage("demanded_cut", "limit-ignored", r"ended \d{4} ms after", *ANY_DRAIN),
     Breakage("demanded_parent", "demand-ignored", "without a parent got 200",
-             GATE, "head.model or snapshot.parent_required or", "head.model or"),
+             GATE, " or snapshot.parent_required or", " or"),
     Breakage("demanded_ttl", "demand-ignored", "a lease ends 1[34]",
              LIMITS, "base.ttl_ms, profile.ttl_ms,", "base.ttl_ms,"),
     Breakage("shipped_profiles", "longer-drain", "healthcare: drain_max_ms is 6000",
