@@ -362,3 +362,14 @@ async def test_a_side_that_does_not_read_stops_the_other_side(from_client):
             await asyncio.sleep(0)
         for _ in range(sent):
             assert await read(reader, len(piece)) == piece
+
+
+async def test_a_cut_resets_a_client_that_does_not_read():
+    """Otherwise the frames that wait in the gate would be delivered after it has closed."""
+    async with permitting() as world:
+        await opened(world)
+        gate = gate_side(world)
+        while not gate.write_full:
+            gate.on_upstream_data(frame(bytes(LARGE)))
+        world.hold()
+        assert gate._transport.is_closing()
