@@ -18,6 +18,7 @@ from sidecar.core import canonical
 from sidecar.core.reason import BY_CODE
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RuleBody
+from sidecar.core.rules.rule import names_websocket
 
 RULES_SHOWN = 12
 # The state of the gate shows the first three. The others are normal on a developer's machine.
@@ -111,7 +112,8 @@ def _describe_rules(permits: list[RuleBody]) -> Iterator[str]:
 
 
 def _example(name: str, permits: list[RuleBody]) -> ReadyMade:
-    paths = [(path, rule.methods) for rule in permits for path in rule.paths]
+    plain = [rule for rule in permits if not names_websocket(rule)]
+    paths = [(path, rule.methods) for rule in plain for path in rule.paths]
     if name in READY_MADE and READY_MADE[name].path in dict(paths):
         return READY_MADE[name]
     for path, methods in paths:
