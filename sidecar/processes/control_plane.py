@@ -224,6 +224,7 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
             tasks.create_task(plane.state_changes.watch(parts.gate)),
             tasks.create_task(plane.integrity.run(driver)),
             tasks.create_task(follower.follow(driver, remote_checkpoints)),
+            tasks.create_task(follower.check_servers(peers, parts.log)),
             tasks.create_task(expiries.run()),
             tasks.create_task(trust_file.run(lambda: in_force()[0])),
         ]

@@ -52,7 +52,13 @@ CLOSED_AFTER_HANDSHAKE = (
     "certificate (certFile, keyFile)"
 )
 
-_REPLY = {  # by the first word of the error reply
+SELECT_DENIED = (
+    "the peer refused to select database {db} (NOPERM); remove /{db} from the url of this peer in "
+    "all configurations, or add +select to each account on the peer"
+)
+
+_CLUSTER = "the peer is a part of a Redis Cluster; use independent servers"
+_REPLY = {  # by the first words of the error reply
     b"WRONGPASS": "the peer refused user name or password; compare them with the peer's ACL",
     b"NOAUTH": "the peer requires a password; set passwordFile",
     b"NOPERM": "the peer's user lacks a permission; add it with ACL SETUSER on the peer",
@@ -62,7 +68,27 @@ _REPLY = {  # by the first word of the error reply
     b"MASTERDOWN": "the peer is a replica without its master; use independent servers",
     b"MISCONF": "the peer refuses writes because it cannot save its data",
     b"WRONGTYPE": "a key on the peer holds a value of another type; remove that key",
+    b"BUSY": "another client runs a long script or module command on the peer; end it there",
+    b"NOREPLICAS": "the peer refuses writes without replicas; set min-replicas-to-write to 0",
+    b"DENIED": "the peer is in protected mode; give it accounts with passwords",
+    b"MOVED": _CLUSTER,
+    b"ASK": _CLUSTER,
+    b"TRYAGAIN": _CLUSTER,
+    b"CROSSSLOT": _CLUSTER,
+    b"CLUSTERDOWN": _CLUSTER,
+    b"ERR SELECT is not allowed in cluster mode": _CLUSTER,
+    b"ERR max number of clients": "the peer has too many connections; raise maxclients",
+    b"ERR DB index": "the peer has no database with the number in its url; remove the number",
+    b"ERR AUTH <password> called without": (
+        "the peer's default account has no password; set username, or remove passwordFile"
+    ),
+    b"ERR wrong number of arguments for 'auth'": "the peer is too old; use Redis 7.0 or newer",
+    b"ERR unknown command": (
+        "the peer lacks a command; use Redis 7.0 or newer, or Valkey, and not the port of a "
+        "Sentinel or a proxy"
+    ),
 }
+_REDIRECTIONS = (b"MOVED ", b"ASK ")  # the rest of these replies is the address of a server
 
 
 def describe_error(error: BaseException) -> str:
@@ -85,7 +111,10 @@ def describe_error(error: BaseException) -> str:
 
 def describe_reply(reply: bytes) -> str:
     """Return the meaning of an error reply, given without its leading minus."""
-    meaning = _REPLY.get(reply.split(b" ")[0])
+    words = reply + b" "
+    meaning = next((text for start, text in _REPLY.items() if words.startswith(start + b" ")), None)
+    if reply.startswith(_REDIRECTIONS):
+        reply = reply.partition(b" ")[0]
     quoted = quote(reply.decode("ascii", "replace"))
     return f"the peer answered {quoted}" if meaning is None else f"{meaning} (it answered {quoted})"
 

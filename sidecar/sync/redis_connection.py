@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
-from sidecar.sync.peer_diagnosis import CLOSED_AFTER_HANDSHAKE, describe_error
-from sidecar.sync.resp import LINE_MAX_BYTES, Reply, ReplyReader, encode
+from sidecar.sync.peer_diagnosis import CLOSED_AFTER_HANDSHAKE, SELECT_DENIED, describe_error
+from sidecar.sync.resp import LINE_MAX_BYTES, Reply, ReplyReader, Scalar, encode
 
 # Ends a subscription 25 s after its peer has disappeared. macOS calls TCP_KEEPIDLE TCP_KEEPALIVE.
 _KEEPALIVE = {"TCP_KEEPIDLE": 10, "TCP_KEEPALIVE": 10, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
@@ -54,8 +54,14 @@ class Connection:
         if not commands:
             return
         await self.send(commands)
-        for _ in commands:
-            if await self.reply() != "OK":
+        for command in commands:
+            try:
+                reply = await self.reply()
+            except PeerError as error:
+                if command[0] == "SELECT" and "NOPERM" in error.detail:
+                    raise PeerError(error.fault, SELECT_DENIED.format(db=db)) from None
+                raise
+            if reply != "OK":
                 raise PeerError(PeerFault.PROTOCOL, "unexpected reply to the login")
 
     async def send(self, commands: Sequence[WriteCommand]) -> None:
@@ -73,6 +79,10 @@ class Connection:
     async def any_reply(self, value_max_bytes: int) -> BatchReply:
         """Return the next reply, also if it is an error or too long (`ReplyReader.read_any`)."""
         return await self._replies.read_any(value_max_bytes)
+
+    async def start_of_array(self, count_max: int) -> list[Scalar]:
+        """Return the first values of the next reply. The connection cannot be used afterwards."""
+        return await self._replies.read_start_of_array(count_max)
 
     async def skip_until(self, tag: bytes) -> None:
         """Read replies up to and including `tag`. Malformed replies raise PeerError."""

@@ -110,6 +110,27 @@ class ReplyReader:
                 elements.append(element)
         return elements
 
+    async def read_start_of_array(self, count_max: int) -> list[Scalar]:
+        """Return the elements of an array up to its first inner array. Close the connection then.
+
+        Raises:
+            PeerError: The peer replied with an error, or not with an array.
+        """
+        head = await self._next()
+        if not isinstance(head, _Array):
+            raise PeerError(PeerFault.PROTOCOL, "the peer sent a value instead of an array")
+        elements: list[Scalar] = []
+        while len(elements) < min(head.count, count_max):
+            if isinstance(element := await self._next(), _Array):
+                break
+            elements.append(element)
+        return elements
+
+    async def _next(self) -> Scalar | _Array:
+        while (parsed := self._parse()) is _More.MORE:
+            await self._read_more()
+        return parsed
+
     async def read_any(self, value_max_bytes: int, depth: int = 0) -> BatchReply:
         """Return one reply of any type, also an error.
 

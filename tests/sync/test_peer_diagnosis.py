@@ -53,6 +53,15 @@ def test_each_error_has_an_explanation(error, says):
         (b"LOADING Redis is loading the dataset in memory", "still loading"),
         (b"OOM command not allowed", "maxmemory"),
         (b"ERR max number of clients reached", "answered 'ERR max number of clients reached'"),
+        (b"ERR max number of clients reached", "raise maxclients"),
+        (b"BUSY Redis is busy running a script.", "long script"),
+        (b"BUSYKEY Target key name already exists.", "the peer answered 'BUSYKEY"),
+        (b"NOREPLICAS Not enough good replicas to write.", "min-replicas-to-write"),
+        (b"DENIED Redis is running in protected mode", "accounts with passwords"),
+        (b"CLUSTERDOWN Hash slot not served", "Redis Cluster"),
+        (b"MOVED 3999 10.0.0.7:6381", "use independent servers (it answered 'MOVED')"),
+        (b"ERR wrong number of arguments for 'auth' command", "Redis 7.0 or newer"),
+        (b"ERR unknown command 'GET', with args beginning with:", "Sentinel"),
     ],
 )
 def test_each_error_reply_has_advice(reply, says):

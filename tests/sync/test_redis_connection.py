@@ -38,6 +38,23 @@ async def test_a_wrong_password_has_its_own_fault(make_valkey):
     assert caught.value.fault is PeerFault.DENIED
 
 
+async def test_a_refused_login_says_what_to_change(make_valkey):
+    server = make_valkey({})
+    server.do("ACL", "SETUSER", "pod", "on", ">pw", "-@all", "+get")
+    for login, db, says in (
+        (("pod", "pw"), 3, "remove /3 from the url"),
+        (("pod", "guess"), 3, "refused user name or password"),
+        ((), 99, "no database with the number"),
+        (("pw",), 0, "set username"),
+    ):
+        made = await redis_connection.open_connection(
+            await redis_connection.connect_socket(HOST, server.port), None, ""
+        )
+        with pytest.raises(PeerError, match=says):
+            await made.log_in(login, db)
+        made.abort()
+
+
 async def test_the_certificate_must_contain_the_host_name(tmp_path):
     ca = Authority(tmp_path)
     cert, key = ca.issue("named", "peer.test")

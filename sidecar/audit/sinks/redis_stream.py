@@ -17,7 +17,15 @@ from typing import Any
 from redis.asyncio import Connection, ConnectionPool, Redis
 from redis.asyncio.retry import Retry
 from redis.backoff import NoBackoff
-from redis.exceptions import AskError, MovedError, NoPermissionError, RedisError, ResponseError
+from redis.exceptions import (
+    AskError,
+    BusyLoadingError,
+    ClusterDownError,
+    MovedError,
+    NoPermissionError,
+    RedisError,
+    ResponseError,
+)
 from redis.exceptions import AuthenticationError as NoEntryError
 from redis.exceptions import ConnectionError as LostError
 
@@ -106,17 +114,19 @@ class RedisStream:
                 await pipeline.execute()
         except (NoPermissionError, NoEntryError) as error:
             await self._pool.disconnect()  # new connections read the password again
-            raise RefusedError(f"has no permission: {str(error)[:_SHOWN]}") from None
+            raise RefusedError(f"has no permission: {_answer(error)}") from None
+        except BusyLoadingError:  # redis-py counts it as a lost connection
+            raise SinkError("is still loading its data") from None
         except LostError as error:
             why = (
                 credential_failure(error, tls=self._tls)
                 or "cannot be reached, or closed the connection"
             )
             raise SinkError(why) from None
-        except (AskError, MovedError):
+        except (AskError, ClusterDownError, MovedError):
             raise RefusedError("is part of a cluster; use a single server") from None
         except ResponseError as error:
-            raise SinkError(f"answered: {str(error)[:_SHOWN]}") from None
+            raise SinkError(f"answered: {_answer(error)}") from None
         except RedisError as error:
             raise SinkError(type(error).__name__) from None
         return 0
@@ -124,3 +134,8 @@ class RedisStream:
     async def close(self) -> None:
         """Close the connections."""
         await self._client.aclose()
+
+
+def _answer(error: RedisError) -> str:
+    """Return the message of the server. redis-py puts the command, and so the record, before it."""
+    return str(error).rpartition(" of pipeline caused error: ")[2][:_SHOWN]

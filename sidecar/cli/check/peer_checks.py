@@ -7,8 +7,8 @@ from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.check.finding import Finding, list_names
 from sidecar.config.sections import PeerAddress
 from sidecar.config.traffic import Address
+from sidecar.sync.server_check import VERSION_MIN
 
-VERSION_MIN = (7, 0)
 MEMORY_PERCENT = 80
 ASK_AS_AUTHORITY = "To see more than a service may, run: epochgate check --config authority.yaml"
 

@@ -33,9 +33,10 @@ from sidecar.signer import FileSigner
 from sidecar.sync.follower_driver import FollowerDriver
 from sidecar.sync.marks_file import MarksStore
 from sidecar.sync.redis_client import Peer
+from sidecar.sync.server_check import check_server
 from sidecar.sync.witness_client import WitnessClient, open_session
 from sidecar.telemetry import aggregation
-from sidecar.telemetry.logs import Log
+from sidecar.telemetry.logs import PEER, Log
 from sidecar.telemetry.metrics import Metrics
 from sidecar.telemetry.series import Counter
 
@@ -158,6 +159,17 @@ async def follow(driver: FollowerDriver | None, remote_checkpoints: RemoteCheckp
         tasks.create_task(remote_checkpoints.run())
         if driver is not None:
             tasks.create_task(driver.run())
+
+
+async def check_servers(peers: Mapping[PeerId, Peer], log: Log) -> None:
+    """Log a warning for each peer that is too old, a replica or a part of a cluster."""
+
+    async def check(peer: Peer) -> None:
+        await check_server(
+            peer, lambda why: log.warning(PEER, peer=peer.id, result="unsupported", problem=why)
+        )
+
+    await asyncio.gather(*map(check, peers.values()))
 
 
 async def report_without_follower(

@@ -78,7 +78,7 @@ async def test_the_length_of_a_stream_can_be_limited(server: ValkeyServer) -> No
 async def test_a_full_server_adds_nothing_of_a_batch(folder: Path, server: ValkeyServer) -> None:
     exporter = stream(server)
     server.do("CONFIG", "SET", "maxmemory", "1")
-    with pytest.raises(SinkError, match="answered: "):
+    with pytest.raises(SinkError, match=r"answered: .*maxmemory"):
         await exporter.send(ORIGIN, entries(folder, 10))
     assert held(server) == []
     server.do("CONFIG", "SET", "maxmemory", "0")
@@ -98,6 +98,32 @@ async def test_a_server_that_refuses_one_record_adds_nothing_of_the_batch(
     await exporter.close()
     server.do("CONFIG", "SET", "proto-max-bulk-len", str(512 * 1024 * 1024))
     assert held(server) == []
+
+
+async def test_the_error_has_the_message_of_the_server_and_no_record(folder, server):
+    server.do("SET", KEY, "no stream")
+    exporter = stream(server)
+    with pytest.raises(SinkError, match=r"^answered: \W*WRONGTYPE Operation against"):
+        await exporter.send(ORIGIN, entries(folder, 3))
+    await exporter.close()
+
+
+@pytest.mark.parametrize(
+    ("reply", "says"),
+    [(b"LOADING the dataset", "still loading"), (b"CLUSTERDOWN Hash slot not served", "cluster")],
+)
+async def test_a_server_that_loads_or_is_part_of_a_cluster_is_named(reply, says):
+    async def talk(reader, writer):
+        await reader.readuntil(b"EXEC\r\n")
+        writer.write(b"+OK\r\n-%s\r\n-EXECABORT discarded\r\n" % reply)
+        writer.close()
+
+    async with await asyncio.start_server(talk, HOST, 0) as listener:
+        url = f"redis://{HOST}:{listener.sockets[0].getsockname()[1]}"
+        exporter = RedisStream(settings("redis", url), "test")
+        with pytest.raises(SinkError, match=says):
+            await exporter.send(ORIGIN, invented(1))
+        await exporter.close()
 
 
 async def test_a_missing_permission_is_a_refusal(

@@ -1,0 +1,66 @@
+"""Asks each peer once what kind of server it is, and says if that kind is not supported.
+
+The answer never changes a vote. A peer could lie in it, and refusing a server that works would
+deny requests without need. HELLO needs no permission, so every account can ask.
+
+Source: Redis HELLO.
+"""
+
+import asyncio
+import re
+from collections.abc import Callable
+
+from sidecar.core.peers.fault import PeerError
+from sidecar.sync.peer_diagnosis import quote
+from sidecar.sync.redis_client import Peer
+from sidecar.sync.redis_connector import Connector
+from sidecar.sync.resp import ErrorReplyError
+
+VERSION_MIN = (7, 0)
+PAUSE_S = 1.0  # between two looks whether the peer is connected
+TIMEOUT_MS = 2_000
+ATTEMPTS = 3
+FIELDS_MAX = 32
+
+
+async def check_server(peer: Peer, warn: Callable[[str], None]) -> None:
+    """Wait for the first connection to a peer, and call `warn` if the server is not supported."""
+    for _ in range(ATTEMPTS):
+        await asyncio.sleep(PAUSE_S)  # the first lease must not wait for another connection
+        while not peer.connected:  # noqa: ASYNC110 (the peer has no event for this)
+            await asyncio.sleep(PAUSE_S)
+        try:
+            problem = await find_problem(Connector(peer.address, TIMEOUT_MS, lambda: 0.0))
+        except (PeerError, OSError):
+            continue  # the rounds of the follower report a peer that fails
+        if problem is not None:
+            warn(problem)
+        return
+
+
+async def find_problem(connector: Connector) -> str | None:
+    """Return why a server is not supported, or None. Failures raise PeerError or OSError."""
+    connection = await connector.open()
+    try:
+        async with asyncio.timeout(TIMEOUT_MS / 1000):
+            await connection.send([("HELLO", "2")])
+            values = await connection.start_of_array(FIELDS_MAX)
+    except ErrorReplyError as error:
+        if "unknown command" not in error.detail:
+            raise
+        return "the peer does not know the command HELLO; use Redis 7.0 or newer, or Valkey"
+    finally:
+        connection.abort()
+    fields = {
+        name: value.decode("ascii", "replace")
+        for name, value in zip(values[::2], values[1::2], strict=False)
+        if isinstance(value, bytes)
+    }
+    version = fields.get(b"version", "")
+    if tuple(map(int, re.findall(r"[0-9]{1,9}", version))) < VERSION_MIN:
+        return f"the peer has the version {quote(version)}; use Redis 7.0 or newer, or Valkey"
+    if (mode := fields.get(b"mode", "standalone")) != "standalone":
+        return f"the peer runs in the mode {quote(mode)}; use independent servers"
+    if fields.get(b"role", "master") not in ("master", "primary"):
+        return "the peer is a replica of another server; use independent servers"
+    return None
