@@ -3,7 +3,7 @@
 import functools
 import http.client
 import urllib.error
-from collections.abc import Callable
+from http import HTTPStatus
 from pathlib import Path
 
 from sidecar import bounded_read
@@ -17,6 +17,8 @@ from sidecar.core.reason import ProtocolError, Reason
 
 CHECKPOINT = "checkpoint"
 TIMEOUT_S = 10
+# These statuses, and those of 500 or more, do not mean that a file is missing.
+_LATER = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.TOO_MANY_REQUESTS)
 
 
 def folder_source(folder: Path) -> tlog_client.Fetch:
@@ -34,12 +36,12 @@ def folder_source(folder: Path) -> tlog_client.Fetch:
     def fetch(path: str) -> bytes:
         try:
             with bounded_read.open_regular(folder / path) as file:
-                return _read_limited(path, file.read)
+                return _content(path, file.read(_limit(path) + 1), "")
         except (FileNotFoundError, NotADirectoryError):
             hint = "use the folder STATE/governance/tiles of an authority, or a copy of it"
             raise _missing_file_error(path, f"{folder}: has no file {path}; {hint}") from None
 
-    return fetch
+    return _with_full_tiles(fetch)
 
 
 def _journal_source(journal: Path) -> tlog_client.Fetch:
@@ -77,9 +79,14 @@ def url_source(address: str) -> tlog_client.Fetch:
         where = f"{address.rstrip('/')}/log/{path}"
         try:
             with open_url(where, TIMEOUT_S) as reply:
-                return _read_limited(path, reply.read)
+                raw = reply.read(_limit(path) + 1)
+                if reply.length and len(raw) <= _limit(path):
+                    raise http.client.IncompleteRead(raw, reply.length)
+                return _content(path, raw, reply.headers.get("Content-Encoding", ""))
         except urllib.error.HTTPError as error:
             error.close()
+            if error.code in _LATER or error.code >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                raise CliError(f"{where}: status {error.code}; try again", UNAVAILABLE) from None
             hint = "is it the public port of an authority with spec.keys.log?"
             raise _missing_file_error(path, f"{where}: status {error.code}; {hint}") from None
         except (OSError, http.client.HTTPException) as error:
@@ -87,7 +94,25 @@ def url_source(address: str) -> tlog_client.Fetch:
             hint = "is the authority running, and is --url its listen.public?"
             raise CliError(f"{where}: {reason}; {hint}", UNAVAILABLE) from None
 
-    return fetch
+    return _with_full_tiles(fetch)
+
+
+def _with_full_tiles(fetch: tlog_client.Fetch) -> tlog_client.Fetch:
+    """Return a function that also finds a partial tile that was deleted when it became full."""
+
+    def fetch_either(path: str) -> bytes:
+        try:
+            return fetch(path)
+        except ProtocolError as error:
+            full = tlog_client.full_tile_path(path)
+            if full is None or error.reason is not Reason.AUDIT_CHAIN_BREAK:
+                raise
+            try:
+                return tlog_client.cut_full_tile(path, fetch(full))
+            except ProtocolError:
+                raise error from None
+
+    return fetch_either
 
 
 def _missing_file_error(path: str, message: str) -> Exception:
@@ -97,9 +122,9 @@ def _missing_file_error(path: str, message: str) -> Exception:
     return ProtocolError(Reason.AUDIT_CHAIN_BREAK, f"{path} is missing")
 
 
-def _read_limited(path: str, read: Callable[[int], bytes]) -> bytes:
-    limit = note.MAX_BYTES if path == CHECKPOINT else tlog_client.BUNDLE_MAX_BYTES
-    raw = read(limit + 1)
-    if len(raw) > limit:
-        raise ProtocolError(Reason.OVERSIZE, f"{path}: more than {limit} bytes")
-    return raw
+def _limit(path: str) -> int:
+    return note.MAX_BYTES if path == CHECKPOINT else tlog_client.BUNDLE_MAX_BYTES
+
+
+def _content(path: str, raw: bytes, encoding: str) -> bytes:
+    return tlog_client.decompress(path, raw, encoding, _limit(path))

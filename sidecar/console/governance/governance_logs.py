@@ -12,7 +12,7 @@ from typing import Literal
 
 import aiohttp
 
-from sidecar.audit.read.tlog_client import BUNDLE_MAX_BYTES
+from sidecar.audit.read.tlog_client import BUNDLE_MAX_BYTES, decompress
 from sidecar.authority.governance_tiles import PREFIX
 from sidecar.console.authorities import AuthorityStatus
 from sidecar.core.issuer.governance_history import LogCopy, open_checkpoint
@@ -91,7 +91,7 @@ class GovernanceLogs:
                 for start in range(0, head.size, tiles.WIDTH):
                     width = min(tiles.WIDTH, head.size - start)
                     path = tiles.path(tiles.ENTRIES, start // tiles.WIDTH, width)
-                    lines += tiles.unbundle(await _download(session, url + PREFIX + path))
+                    lines += tiles.unbundle(await _download(session, url + PREFIX, path))
             self._copies[url] = await asyncio.to_thread(_verify, note, head, lines)
         return self._copies[url]
 
@@ -104,7 +104,8 @@ def _verify(
     return copy, [one for one in records if isinstance(one, StateChangeRecord)]
 
 
-async def _download(session: aiohttp.ClientSession, url: str) -> bytes:
+async def _download(session: aiohttp.ClientSession, prefix: str, path: str) -> bytes:
+    url = prefix + path
     async with asyncio.timeout(TIMEOUT_S), session.get(url, allow_redirects=False) as response:
         if response.status != HTTPStatus.OK:
             raise aiohttp.ClientError
@@ -113,4 +114,5 @@ async def _download(session: aiohttp.ClientSession, url: str) -> bytes:
             body += piece
             if len(body) > BUNDLE_MAX_BYTES:
                 raise ProtocolError(Reason.OVERSIZE, "a bundle is too large")
-        return bytes(body)
+        encoding = response.headers.get("Content-Encoding", "")
+    return await asyncio.to_thread(decompress, path, bytes(body), encoding, BUNDLE_MAX_BYTES)

@@ -1,5 +1,7 @@
 """Read a governance log from a public port, and refuse one that does not verify."""
 
+import gzip
+
 import pytest
 from aiohttp.test_utils import TestServer
 
@@ -36,11 +38,12 @@ ROOT = merkle.leaf_hash(LINE)
     ],
     ids=["sound", "behind the beat", "other history", "changed record", "other key", "no file"],
 )
-async def test_only_a_log_that_verifies_has_records(tmp_path, line, key, announced, result):
+@pytest.mark.parametrize("pack", [bytes, gzip.compress], ids=["plain", "gzip"])
+async def test_only_a_log_that_verifies_has_records(tmp_path, line, key, announced, result, pack):
     if line:
         file = tmp_path / tiles.path(tiles.ENTRIES, 0, 1)
         file.parent.mkdir(parents=True)
-        file.write_bytes(tiles.bundle([line]))
+        file.write_bytes(pack(tiles.bundle([line])))
     note = sign_checkpoint(Checkpoint(ORIGIN, 1, ROOT), key).encode()
     head = LogHead(origin=ORIGIN, size=announced[0], root=announced[1])
     async with TestServer(public_port.build(governance_tiles.routes(tmp_path))) as server:
