@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from urllib.parse import quote
 
 import click
 
@@ -17,14 +18,16 @@ from sidecar.cli.options.journal_options import (
 )
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError
+from sidecar.cli.output.console import BAD_DATA, USAGE, CliError
 from sidecar.core.envelope import PublicKey, key_id
 from sidecar.core.log import cosignature, tlog_policy
 from sidecar.core.log.cosignature import Cosignature, WitnessKey, WitnessPolicy
+from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
 
 MS_PER_S = 1000
+FILE_NAME_MAX = 200  # characters of the name of a log in the name of a file
 
 witness_option = click.option(
     "--witness", "witness_keys", multiple=True, metavar="VKEY",
@@ -90,15 +93,22 @@ def _is_before_key_end(signature: Cosignature, keys: Mapping[PublicKey, int | No
     help="Trust document that contains the witness keys and the number of witnesses that must "
          "cosign.",
 )  # fmt: skip
+@click.option(
+    "--out", type=click.Path(file_okay=False, path_type=Path),
+    help="Folder to write one tlog-policy for each log to, instead of printing one for all logs.",
+)  # fmt: skip
 @KEYS
 @KEY_FILE
 def tlog_policy_command(
-    folder: Path, trust_file: Path, keys: tuple[str, ...], key_file: Path | None
+    folder: Path, trust_file: Path, out: Path | None, keys: tuple[str, ...], key_file: Path | None
 ) -> None:
     """Print a C2SP tlog-policy for the audit logs in FOLDER.
 
     Other programs can verify the logs with this tlog-policy. It contains the public keys of the
     logs, the public keys of the witnesses, and the number of witnesses that must cosign.
+
+    A tlog-policy must not contain a key twice, but the logs of a sidecar with workers have the
+    same key. For such logs, use --out to write one file for each log.
 
     The tlog-policy also contains the name of each witness. The command reads the names from the
     cosignatures in FOLDER. If FOLDER contains no cosignature of a witness, the command assumes
@@ -116,8 +126,26 @@ def tlog_policy_command(
         WitnessKey(names.get(key) or cosignature.witness_name(trust.domain, key_id(key)), key)
         for key in listed.keys
     ]
-    logs = [find_log_key(journal, log_keys) for journal in journals]
-    console.print_document(tlog_policy.format_policy(logs, witnesses, listed.threshold))
+    logs = list(dict.fromkeys(find_log_key(journal, log_keys) for journal in journals))
+    if out is not None:
+        _write_policies(out, logs, witnesses, listed.threshold)
+    elif len({log.public for log in logs}) < len(logs):
+        problem = "several logs have the same key, which a tlog-policy does not permit"
+        raise CliError(f"{folder}: {problem}; use --out FOLDER to get one file for each", USAGE)
+    else:
+        console.print_document(tlog_policy.format_policy(logs, witnesses, listed.threshold))
+
+
+def _write_policies(
+    out: Path, logs: Sequence[NoteKey], witnesses: Sequence[WitnessKey], threshold: int
+) -> None:
+    out.mkdir(parents=True, exist_ok=True)
+    for log in logs:
+        # The key ID tells apart names that differ only in their slashes, and keys of one name.
+        name = quote(log.name.replace("/", "_"), safe="")[-FILE_NAME_MAX:]
+        path = out / f"{name}-{log.id.hex()}.tlog-policy"
+        path.write_bytes(tlog_policy.format_policy([log], witnesses, threshold).encode())
+        console.print_text(f"wrote {path}")
 
 
 def _witness_names(journals: Sequence[Path], witnesses: WitnessPolicy) -> dict[PublicKey, str]:

@@ -14,6 +14,7 @@ Rules:
 * Each key counts once, even if it signs under several names: the name is not part of the signed
   text.
 * If a line names a trusted key and its signature is invalid, the whole note is refused.
+* Witnesses may add a line with an ML-DSA-44 cosignature. It is ignored like that of an unknown key.
 
 Source: C2SP tlog-cosignature v1.0.1 (Ed25519, 0x04) and signed-note v1.0.0.
 """
@@ -30,6 +31,7 @@ from sidecar.core.log import note
 from sidecar.core.reason import ProtocolError, Reason
 
 ALGORITHM = b"\x04"
+ML_DSA_44 = b"\x06"  # not supported
 TIME_LIMIT_S = 2**63  # exclusive
 NAME_DIGITS = 16  # digits of the key ID at the end of a witness's name
 _BLOB_BYTES = 4 + 8 + 64  # key id, time, signature
@@ -85,6 +87,9 @@ def parse_key(text: str) -> WitnessKey:
         raw = base64.b64decode(rest.partition("+")[2], validate=True)
     except (binascii.Error, ValueError) as error:
         raise ProtocolError(Reason.NONCANONICAL, f"verifier key: {error}") from None
+    if raw.startswith(ML_DSA_44):
+        detail = "is an ML-DSA-44 key, which is not supported; use the Ed25519 key of this witness"
+        raise ProtocolError(Reason.NONCANONICAL, detail)
     key = WitnessKey(name, PublicKey(raw[1:]))
     if not note.is_valid_name(name) or len(raw) != 1 + note.PUBLIC_BYTES or str(key) != text:
         raise ProtocolError(Reason.NONCANONICAL, "is not the Ed25519 verifier key of a witness")

@@ -21,7 +21,8 @@ def format_policy(logs: Sequence[NoteKey], witnesses: Sequence[WitnessKey], thre
     """Return the text of the file.
 
     Args:
-        logs: Keys of the logs, each for the checkpoints of its own log.
+        logs: Keys of the logs, each for the checkpoints of its own log. No two may have the
+            same public key, because verifiers refuse such a file.
         witnesses: Witnesses that may cosign a checkpoint; empty if no cosignature is required.
         threshold: Required number of cosignatures; at most the number of witnesses.
     """

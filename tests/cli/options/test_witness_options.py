@@ -1,5 +1,6 @@
 """Checks of cosignatures in proofs, and `epochgate audit tlog-policy`."""
 
+import base64
 from pathlib import Path
 
 import pytest
@@ -9,10 +10,12 @@ from sidecar.audit.format import checkpoints
 from sidecar.cli.audit.commands import audit
 from sidecar.cli.proof import proof
 from sidecar.core.log import cosignature, note
+from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.cosignature import Cosignature, WitnessKey
+from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.objects.trust import Role
 from tests import builders
-from tests.audit.journals import KEY, make_journal, write_checkpoint
+from tests.audit.journals import KEY, SIGNER, make_journal, write_checkpoint
 
 ONE, TWO = (
     WitnessKey(f"w/{number}", builders.signer(Role.WITNESS, number).public) for number in (1, 2)
@@ -153,3 +156,31 @@ def test_a_cosigned_checkpoint_that_is_damaged_is_one_error(folder: Path) -> Non
     done = policy(folder, "--trust", trust(folder.parent, keys=1, threshold=1))
     assert done.exit_code == 65
     assert "cosigned: not a signed note" in done.output
+
+
+def test_logs_with_the_same_key_get_one_policy_each(tmp_path: Path) -> None:
+    """Verifiers refuse a policy in which two lines have the same public key."""
+    keys = [note.NoteKey(f"{KEY.name}/w{number}", KEY.public) for number in (1, 2)]
+    for key in keys:
+        journal = tmp_path / "audit" / key.name[-2:]
+        make_journal(journal, records=1, signed=1)
+        signed = checkpoints.sign_checkpoint(Checkpoint(key.name, 0, EMPTY_ROOT), SIGNER)
+        checkpoints.write(journal, signed)
+    arguments = tmp_path / "audit", "--trust", trust(tmp_path, keys=0, threshold=1)
+    arguments += ("--key", keys[0], "--key", keys[1])
+    refused = policy(*arguments)
+    assert (refused.exit_code, refused.stdout) == (64, "")
+    assert "use --out" in refused.stderr
+    assert policy(*arguments, "--out", tmp_path / "out").exit_code == 0
+    written = [path.read_text() for path in sorted((tmp_path / "out").iterdir())]
+    assert written == [f"log {key}\nquorum none\n" for key in keys]
+
+
+def test_a_cosignature_with_ml_dsa_is_ignored_and_its_key_is_explained(folder: Path) -> None:
+    raw = checkpoints.read_cosigned_raw(folder)
+    line = note.signature_line(ONE.name, b"k" * 4 + TIME_S.to_bytes(8) + bytes(2420))
+    checkpoints.write_cosigned(folder, raw + line.encode())
+    arguments = "verify", get(folder, 4), "--key", KEY, "--witness"
+    assert call(*arguments, ONE).exit_code == 0
+    key = base64.b64encode(b"\x06" + bytes(1312)).decode()
+    assert "use the Ed25519 key" in call(*arguments, f"{ONE.name}+6b6b6b6b+{key}").output
