@@ -173,6 +173,8 @@ def _request(probe: Probe, pod: PodNetwork) -> bytes:
         for name, value in probe.headers
         # With these, the service would wait for a body. The kubelet does not send them either.
         if name.lower() not in ("content-length", "transfer-encoding")
+        # Kubernetes removes these two headers if a probe gives them an empty value.
+        and (value or name.lower() not in ("accept", "user-agent"))
     ]
     lines = "".join(f"{name}: {value}\r\n" for name, value in headers)
     path = probe.path.partition("#")[0].encode(errors="replace")

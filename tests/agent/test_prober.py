@@ -75,6 +75,14 @@ async def test_a_probe_has_its_headers_and_never_a_body(serve):
     }
 
 
+async def test_an_empty_value_removes_a_default_header(serve):
+    port, requests = await serve()
+    assert (
+        await status("http", port, headers=(("Accept", ""), ("User-Agent", ""), ("X", ""))) == 200
+    )
+    assert sorted(requests[0].headers) == ["Connection", "Host", "X"]
+
+
 async def test_https_does_not_verify_the_certificate(serve, tmp_path):
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*Authority(tmp_path).issue("model", "model.example"))
