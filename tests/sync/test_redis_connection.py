@@ -50,9 +50,11 @@ async def test_a_refused_login_says_what_to_change(make_valkey):
         made = await redis_connection.open_connection(
             await redis_connection.connect_socket(HOST, server.port), None, ""
         )
-        with pytest.raises(PeerError, match=says):
-            await made.log_in(login, db)
-        made.abort()
+        try:
+            with pytest.raises(PeerError, match=says):
+                await made.log_in(login, db)
+        finally:
+            made.abort()
 
 
 async def test_the_certificate_must_contain_the_host_name(tmp_path):
