@@ -220,14 +220,12 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
     opened.push_async_callback(status.cleanup)
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(parts.audit_log.run())
-        while_serving = [
-            tasks.create_task(plane.state_changes.watch(parts.gate)),
-            tasks.create_task(plane.integrity.run(driver)),
-            tasks.create_task(follower.follow(driver, remote_checkpoints)),
-            tasks.create_task(follower.check_servers(peers, parts.log)),
-            tasks.create_task(expiries.run()),
-            tasks.create_task(trust_file.run(lambda: in_force()[0])),
-        ]
+        jobs = (
+            plane.state_changes.watch(parts.gate), plane.integrity.run(driver),
+            follower.follow(driver, remote_checkpoints), follower.check_servers(peers, parts.log),
+            expiries.run(), trust_file.run(lambda: in_force()[0]),
+        )  # fmt: skip
+        while_serving = [tasks.create_task(job) for job in jobs]
         if driver is None:
             known = config, parts.trust, peers, parts.identity, plane.local_status
             while_serving.append(tasks.create_task(follower.report_without_follower(*known)))

@@ -34,7 +34,7 @@ class TooLargeError(RefusedError):
     """The receiver refuses the batch because it is too large."""
 
 
-class RejectedError(RefusedError):
+class BadDataError(RefusedError):
     """The receiver will never accept this batch. A batch of one record is left out.
 
     Args:

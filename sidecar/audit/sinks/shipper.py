@@ -20,20 +20,20 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar.audit.sinks import cursor, feed, rejections
+from sidecar.audit.sinks import cursor, feed, refusals
 from sidecar.audit.sinks.cursor import Cursor, CursorError
 from sidecar.audit.sinks.exporter import (
+    BadDataError,
     Exporter,
     MissingRecordsError,
     RefusedError,
-    RejectedError,
     SinkError,
     Thread,
     TooLargeError,
 )
 from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch
 from sidecar.audit.sinks.lag import SinkLag
-from sidecar.audit.sinks.rejections import Rejected
+from sidecar.audit.sinks.refusals import RefusedRange
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS
@@ -101,7 +101,7 @@ class LogShipper:
         self._log_grew = asyncio.Event()
         self._is_ending = asyncio.Event()
         self._received = 0  # records that the receiver had when it asked for the log again
-        self._rejected: list[Rejected] = []  # not stored yet
+        self._refused_ranges: list[RefusedRange] = []  # not stored yet
         self._limit = BATCH_RECORDS
         self._pause_s = PAUSE_MIN_S
         self._stored: tuple[int, int] = (0, 0)  # seq, boot ns
@@ -186,8 +186,8 @@ class LogShipper:
             # not sent again.
             self.cursor = position = batch.after
             self._lag.acknowledged(position.seq)
-            if isinstance(answer, RejectedError):
-                self._on_rejected(batch, answer)
+            if isinstance(answer, BadDataError):
+                self._on_bad_data(batch, answer)
             else:
                 self._on_acknowledged(batch, answer)
             await self._store_cursor(position, is_complete=position.seq >= self._signed_size.size)
@@ -209,7 +209,7 @@ class LogShipper:
         if self.problem:
             await self._pause(wait_s)
 
-    async def _send(self, batch: Batch) -> int | RejectedError | None:
+    async def _send(self, batch: Batch) -> int | BadDataError | None:
         """Send a batch.
 
         Returns:
@@ -224,15 +224,15 @@ class LogShipper:
                 return await self._exporter.send(self.log, batch.entries)
         except TimeoutError:
             raise SinkError(f"no answer within {self._timeout_s:g} s") from None
-        except (TooLargeError, RejectedError) as error:
+        except (TooLargeError, BadDataError) as error:
             if count > 1:
                 self._limit = count // 2
                 return None
-            if isinstance(error, RejectedError):
+            if isinstance(error, BadDataError):
                 return error
             raise
 
-    def _on_rejected(self, batch: Batch, error: RejectedError) -> None:
+    def _on_bad_data(self, batch: Batch, error: BadDataError) -> None:
         self.refused += 1
         self._count_dropped(batch, 1, why=str(error), answer=error.answer)
         # The problem is not reported again. It ends with the next acknowledged batch.
@@ -242,8 +242,8 @@ class LogShipper:
     def _count_dropped(self, batch: Batch, records: int, **fields: str) -> None:
         first = batch.before.seq
         self.dropped += records
-        self._rejected = rejections.add(
-            self._rejected, [Rejected(first, batch.after.seq - 1, records)]
+        self._refused_ranges = refusals.add(
+            self._refused_ranges, [RefusedRange(first, batch.after.seq - 1, records)]
         )
         self._report(LOST, self.log, {"records": records, "from": first, **fields})
 
@@ -294,9 +294,11 @@ class LogShipper:
             is_complete or boot - stored_ns >= STORE_PERIOD_MS * NS_PER_MS
         ):
             return
-        if rejected := self._rejected:  # first, so that no cursor says that the receiver has them
-            await self._thread(lambda: rejections.store(self._path, rejected))
-            self._rejected = []
+        if (
+            refused := self._refused_ranges
+        ):  # before the cursor, which has passed them
+            await self._thread(lambda: refusals.store(self._path, refused))
+            self._refused_ranges = []
         await self._thread(lambda: cursor.store(self._path, position))
         self._stored = (position.seq, boot)
 

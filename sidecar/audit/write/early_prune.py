@@ -19,7 +19,7 @@ from typing import Literal
 
 from sidecar.audit.format import segments
 from sidecar.audit.format.log_start import SegmentBoundary
-from sidecar.audit.sinks import cursor, rejections
+from sidecar.audit.sinks import cursor, refusals
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
 from sidecar.config import sections
@@ -98,7 +98,7 @@ class EarlyPruning:
         needed = self._needed_records(boundaries) if is_automatic(self._settings) else 0
         return needed and min(needed, self._confirmed_records()), "budget"
 
-    def rejected_records(self, first: int, last: int) -> dict[str, Json]:
+    def refused_records(self, first: int, last: int) -> dict[str, Json]:
         """Return for each sink that rejected some of these records which ones they are."""
         folder = self._state_dir / cursor.FOLDER
         paths = {
@@ -106,8 +106,8 @@ class EarlyPruning:
             for sink in self._settings.sinks
             if sink.copies_log
         }
-        found = {name: rejections.describe(path, first, last) for name, path in paths.items()}
-        return {name: rejected for name, rejected in found.items() if rejected is not None}
+        found = {name: refusals.describe(path, first, last) for name, path in paths.items()}
+        return {name: refused for name, refused in found.items() if refused is not None}
 
     def remove_requests(self, boundaries: Sequence[SegmentBoundary]) -> None:
         """Remove the requests for boundaries up to which the log has been pruned."""

@@ -210,8 +210,8 @@ class Pruner:
             detail[recorded_keys.EARLIER_KEYS_FIELD] = earlier
         if (early := self._early) is not None:
             first, last = boundaries[0].size, plan.boundary.size - 1
-            if rejected := await _in_thread(lambda: early.rejected_records(first, last)):
-                detail["rejected_by_sinks"] = rejected
+            if refused := await _in_thread(lambda: early.refused_records(first, last)):
+                detail["refused_by_sinks"] = refused
         index = self._write_record({**detail, "cause": plan.cause})
         if index is not None:
             self._announced_start, self.cause = LogStart(plan.boundary, index), plan.cause

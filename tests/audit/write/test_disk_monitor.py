@@ -11,7 +11,7 @@ import pytest
 from sidecar import clock
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import verifier
-from sidecar.audit.sinks import cursor, feed, rejections
+from sidecar.audit.sinks import cursor, feed, refusals
 from sidecar.audit.write import disk_monitor, disk_usage, early_prune, holds
 from sidecar.audit.write.disk_usage import Level
 from sidecar.config.sections import Audit, Sink
@@ -130,10 +130,10 @@ async def test_the_prune_record_names_the_records_that_a_sink_rejected(tmp_path)
         await rig.fill(0.8)
         rig.confirm(COPY)
         [path] = (tmp_path / cursor.FOLDER / COPY.name).glob("*.json")
-        rejections.store(path, [rejections.Rejected(0, 0, 1), rejections.Rejected(9999, 9999, 1)])
+        refusals.store(path, [refusals.RefusedRange(0, 0, 1), refusals.RefusedRange(9999, 9999, 1)])
         await rig.settle()
         assert rig.pruned
-        assert rig.records("prune")[0]["rejected_by_sinks"] == {
+        assert rig.records("prune")[0]["refused_by_sinks"] == {
             COPY.name: {"at_most": 1, "first": 0, "last": 0}
         }
 

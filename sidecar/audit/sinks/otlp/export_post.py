@@ -17,7 +17,7 @@ from http import HTTPStatus
 from google.protobuf.message import DecodeError
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsPartialSuccess
 
-from sidecar.audit.sinks.exporter import RefusedError, RejectedError, Thread
+from sidecar.audit.sinks.exporter import BadDataError, RefusedError, Thread
 from sidecar.audit.sinks.http_post import HttpPost
 from sidecar.config import sections
 
@@ -43,12 +43,12 @@ class ExportPost:
         """Send the export request for a batch of `records` records; return the response body.
 
         Raises:
-            RejectedError: the receiver will never accept this batch.
+            BadDataError: the receiver will never accept this batch.
             SinkError: the batch was not acknowledged for another reason.
         """
         try:
             return await self._post.send(encode)
-        except RejectedError as error:
+        except BadDataError as error:
             if records == 1 and await self._rejection_without_data() == str(error):
                 why = f"{error}, also to a request without records; check url"
                 raise RefusedError(why) from None
@@ -57,7 +57,7 @@ class ExportPost:
     async def _rejection_without_data(self) -> str | None:
         try:
             await self._post.send(bytes)
-        except RejectedError as error:
+        except BadDataError as error:
             return str(error)
         return None
 
@@ -68,7 +68,7 @@ class ExportPost:
 
 def _check_answer(status: int, body: bytes) -> None:
     if status in _REJECTIONS:
-        raise RejectedError(f"answered {status}", _message(body)[:MESSAGE_MAX])
+        raise BadDataError(f"answered {status}", _message(body)[:MESSAGE_MAX])
 
 
 def _message(body: bytes) -> str:

@@ -3,7 +3,7 @@
 import pytest
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceRequest
 
-from sidecar.audit.sinks import rejections, shipper
+from sidecar.audit.sinks import refusals, shipper
 from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.otlp.traces import OtlpTracesPost
 from sidecar.processes.parts.sinks import in_thread
@@ -43,7 +43,7 @@ async def test_a_rejected_record_is_left_out_counted_and_logged(rig, receiver, s
     assert (rig.shipper.records, rig.shipper.dropped, rig.shipper.problem) == (9, 1, "")
     lost = {"records": 1, "from": 6, "why": f"answered {status}", "answer": "line too long"}
     assert rig.events[0] == ("lost", lost)
-    assert rejections.describe(rig.path, 0, 9) == {"at_most": 1, "first": 6, "last": 6}
+    assert refusals.describe(rig.path, 0, 9) == {"at_most": 1, "first": 6, "last": 6}
 
 
 async def test_a_rejected_last_record_does_not_count_as_lag(rig, receiver, clock):

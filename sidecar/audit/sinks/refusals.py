@@ -22,7 +22,7 @@ RANGES_MAX = 256
 MAX_BYTES = RANGES_MAX * 128
 
 
-class Rejected(Strict, frozen=True):
+class RefusedRange(Strict, frozen=True):
     """Of the records with the indexes `first` to `last`, at most `records` were rejected."""
 
     first: Count
@@ -31,13 +31,13 @@ class Rejected(Strict, frozen=True):
 
 
 class _File(Strict, frozen=True):
-    ranges: tuple[Rejected, ...]
+    ranges: tuple[RefusedRange, ...]
     v: Literal[1] = 1
 
 
-def add(known: Iterable[Rejected], new: Iterable[Rejected]) -> list[Rejected]:
+def add(known: Iterable[RefusedRange], new: Iterable[RefusedRange]) -> list[RefusedRange]:
     """Return all ranges in order. Ranges that overlap or have no gap between them are joined."""
-    ranges: list[Rejected] = []
+    ranges: list[RefusedRange] = []
     for one in sorted([*known, *new], key=lambda each: each.first):
         is_joined = bool(ranges) and one.first <= ranges[-1].last + 1
         ranges.append(_join([ranges.pop(), one]) if is_joined else one)
@@ -46,7 +46,7 @@ def add(known: Iterable[Rejected], new: Iterable[Rejected]) -> list[Rejected]:
     return ranges
 
 
-def store(cursor_path: Path, new: list[Rejected]) -> None:
+def store(cursor_path: Path, new: list[RefusedRange]) -> None:
     """Add ranges to the file. Call it before the cursor is stored. Blocks.
 
     Raises:
@@ -59,7 +59,7 @@ def store(cursor_path: Path, new: list[Rejected]) -> None:
 def describe(cursor_path: Path, first: int, last: int) -> Json:
     """Return which of the records `first` to `last` were rejected, or None if none was. Blocks."""
     inside = [
-        Rejected(max(one.first, first), min(one.last, last), one.records)
+        RefusedRange(max(one.first, first), min(one.last, last), one.records)
         for one in _load(cursor_path, last)
         if one.first <= last and one.last >= first
     ]
@@ -69,20 +69,20 @@ def describe(cursor_path: Path, first: int, last: int) -> Json:
     return {"at_most": joined.records, "first": joined.first, "last": joined.last}
 
 
-def _load(cursor_path: Path, last: int) -> tuple[Rejected, ...]:
+def _load(cursor_path: Path, last: int) -> tuple[RefusedRange, ...]:
     """Return the stored ranges. If they are unreadable, any record up to `last` may be rejected."""
     try:
         return canonical.load(_path(cursor_path).read_bytes(), _File, MAX_BYTES).ranges
     except FileNotFoundError:
         return ()
     except (OSError, ProtocolError):
-        return (Rejected(0, last, last + 1),)
+        return (RefusedRange(0, last, last + 1),)
 
 
-def _join(ranges: list[Rejected]) -> Rejected:
+def _join(ranges: list[RefusedRange]) -> RefusedRange:
     first, last = min(one.first for one in ranges), max(one.last for one in ranges)
-    return Rejected(first, last, min(sum(one.records for one in ranges), last - first + 1))
+    return RefusedRange(first, last, min(sum(one.records for one in ranges), last - first + 1))
 
 
 def _path(cursor_path: Path) -> Path:
-    return cursor_path.with_suffix(".rejected.json")
+    return cursor_path.with_suffix(".refused.json")
