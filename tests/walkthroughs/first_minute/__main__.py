@@ -1,12 +1,11 @@
 """`make first-minute`: install the last commit, and put a gate in front of real servers.
 
-Needs git, curl, a package index, and `llama-server` of llama.cpp on the PATH. The servers get
-virtual environments of their own, which are kept for the next run.
+Needs git, curl, a package index, and micromamba for llama.cpp. The servers are those of
+`make clients`, whose installations are kept for the next run.
 """
 
 import argparse
 import shlex
-import shutil
 import signal
 import sys
 import tempfile
@@ -15,17 +14,21 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from sidecar.cli.local_fleet.processes import free_ports, listens
 from sidecar.cli.output import console
+from tests.clients.environments import MissingProgramError
+from tests.clients.servers.installations import GGUF, LLAMA_CPP, MLSERVER
+from tests.clients.servers.language_servers import llama_server
+from tests.clients.servers.model_servers import ml_server
+from tests.clients.servers.web_servers import mcp_server
 from tests.paths import ROOT
 from tests.walkthroughs.first_minute.trial import Terminal, try_gate
 
 LIMIT_S = 10
-# Name -> its script in servers/, its packages, and the policy that `up` has to pick.
+# Name -> the server, its environments, and the policy that `up` has to pick.
 SERVERS = {
-    "llama.cpp": ("llama_server.py", "gguf openai", "openai"),
-    "mlserver": ("ml_server.py", "mlserver 'tritonclient[http]'", "kserve-v2"),
-    "mcp": ("mcp_server.py", "'mcp>=2'", "mcp"),
+    "llama.cpp": (llama_server, (GGUF, LLAMA_CPP), "llama-cpp"),
+    "mlserver": (ml_server, (MLSERVER,), "mlserver"),
+    "mcp": (mcp_server, (), "mcp"),
 }
 HEADERS = (
     "python", "from", "install", "server", "first answer", "Ctrl-C", "second start", "result",
@@ -47,15 +50,16 @@ def install(python, environment, packages, work):
     return terminal
 
 
-def start_server(name, kept, work, stack):
+def start_server(name, work, stack):
     """Return the port of a server, and a function that uses its client with a URL."""
     console.print_text(f"installing and starting {name}", err=True)
-    script, packages, _ = SERVERS[name]
-    terminal = install(sys.executable, kept / name, packages, work)
-    program = f"python {quote(Path(__file__).parent / 'servers' / script)}"
-    [port] = free_ports(1)
-    stack.enter_context(terminal.running(f"{program} serve {port}", lambda _: listens(port)))
-    return port, lambda url: terminal.run(f"{program} ask {url}")
+    make_server, environments, _ = SERVERS[name]
+    try:
+        server = make_server(empty_folder(work), *(one.install() for one in environments))
+    except MissingProgramError as error:
+        sys.exit(f"{name}: {error}; install it, or choose other servers with --server")
+    stack.enter_context(server.running())
+    return server.port, server.use_client
 
 
 def build(work):
@@ -98,17 +102,14 @@ def main():
     repeated = partial(parser.add_argument, action="append")
     repeated("--python", help="interpreter to install Epochgate with (default: this one)")
     repeated("--server", choices=SERVERS, help="default: all")
-    parser.add_argument("--environments", type=Path, default=ROOT / "build/first-minute")
     options = parser.parse_args()
     names = options.server or SERVERS
-    if "llama.cpp" in names and shutil.which("llama-server") is None:
-        parser.error("llama-server is not on the PATH; install llama.cpp, or choose with --server")
     for number in (signal.SIGINT, signal.SIGTERM):  # children would inherit an ignored SIGINT
         signal.signal(number, signal.default_int_handler)
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="first-minute-")))
-        kept, sources = options.environments.resolve(), build(work)
-        servers = {name: start_server(name, kept, work, stack) for name in names}
+        sources = build(work)
+        servers = {name: start_server(name, work, stack) for name in names}
         rows = [
             row
             for python in options.python or [sys.executable]

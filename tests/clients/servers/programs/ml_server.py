@@ -6,18 +6,27 @@ import sys
 from pathlib import Path
 
 MODEL = """
+import asyncio
+
 from mlserver import MLModel, types
 
 class Echo(MLModel):
     async def predict(self, payload):
         outputs = [types.ResponseOutput(**one.model_dump()) for one in payload.inputs]
         return types.InferenceResponse(model_name=self.name, outputs=outputs)
+
+    async def predict_stream(self, payloads):
+        response = await self.predict(await anext(payloads))
+        while True:
+            yield response
+            await asyncio.sleep(0.02)
 """
 
 
 def serve(port):
     settings = {"host": "127.0.0.1", "http_port": int(port), "grpc_port": 0, "metrics_port": 0}
-    Path("settings.json").write_text(json.dumps(settings | {"parallel_workers": 0}))
+    for_streams = {"parallel_workers": 0, "gzip_enabled": False}
+    Path("settings.json").write_text(json.dumps(settings | for_streams))
     Path("model-settings.json").write_text('{"name": "echo", "implementation": "echo.Echo"}')
     Path("echo.py").write_text(MODEL)
     os.execv(Path(sys.executable).with_name("mlserver"), ["mlserver", "start", "."])
