@@ -294,9 +294,7 @@ class LogShipper:
             is_complete or boot - stored_ns >= STORE_PERIOD_MS * NS_PER_MS
         ):
             return
-        if (
-            refused := self._refused_ranges
-        ):  # before the cursor, which has passed them
+        if refused := self._refused_ranges:  # before the cursor, which has passed them
             await self._thread(lambda: refusals.store(self._path, refused))
             self._refused_ranges = []
         await self._thread(lambda: cursor.store(self._path, position))
