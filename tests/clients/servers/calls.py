@@ -79,6 +79,14 @@ def check_denied(url, call, status, reason=None):
     assert code in json.dumps(json.loads(body)["error"]), seen
 
 
+def check_preflight(url, path):
+    """Check that the server itself answers the question that a browser asks before a POST."""
+    headers = {"origin": "https://chat.example.com", "access-control-request-method": "POST"}
+    with response_to(url, Call(f"OPTIONS {path}", headers=headers)) as response:
+        allowed = response.getheader("access-control-allow-origin")
+        assert allowed in ("*", headers["origin"]), f"OPTIONS {path}: {response.status} {allowed}"
+
+
 def _read_rest(response):
     """Return the rest of a body, and whether it ended as its framing requires."""
     pieces = []

@@ -3,10 +3,11 @@
 import json
 import os
 import secrets
+import subprocess
 from dataclasses import replace
 
 from tests.clients.environments import output_of, python_version
-from tests.clients.servers.calls import Call, Calls
+from tests.clients.servers.calls import RESPONSE_S, Call, Calls, check_preflight
 from tests.clients.servers.server import (
     PROGRAMS,
     ScriptedServer,
@@ -69,12 +70,14 @@ def llama_cpp(fleet, folder, gguf, llama):
     )
     [package] = llama.glob("conda-meta/llama.cpp-*.json")  # the program calls itself build 1
     with llama_server(folder, gguf, llama).running() as server:
-        server.use_client(fleet.serve("llama-cpp", server.port))
+        url = fleet.serve("llama-cpp", server.port)
+        server.use_client(url)
+        check_preflight(url, "/v1/chat/completions")
         return check_server(
             fleet, server, calls, policy="llama-cpp", title="llama.cpp",
             version=f"b{json.loads(package.read_bytes())['version']}",
             note="It ran a tiny model with random weights in one slot, which was free again after "
-            "the cut. The client of OpenAI used it too.",
+            "the cut. The client of OpenAI used it too, and it answered a CORS preflight.",
         )  # fmt: skip
 
 
@@ -96,16 +99,28 @@ def ollama(fleet, folder, gguf, installation):
         health="/api/version",
     )
     program = installation / "bin/ollama"
+
+    def run_command(url, *arguments):
+        done = subprocess.run(
+            [program, *arguments], cwd=folder, env=server.variables | {"OLLAMA_HOST": url},
+            capture_output=True, text=True, check=False, timeout=RESPONSE_S,
+        )  # fmt: skip
+        return done.stdout + done.stderr
+
     output_of(gguf / "bin/python", PROGRAMS / "tiny_model.py", folder / "tiny.gguf")
     (folder / "Modelfile").write_text("FROM tiny.gguf\nPARAMETER num_thread 1\n")
     server = Server(folder, program, "serve", OLLAMA_HOST="127.0.0.1:{port}", OLLAMA_NO_CLOUD="1")
     with server.running():
-        variables = (f"OLLAMA_HOST={server.url}", f"HOME={folder}")
-        output_of("env", *variables, program, "create", "tiny", folder=folder)
+        assert "success" in run_command(server.url, "create", "tiny")
+        url = fleet.serve("ollama", server.port)
+        assert "tiny" in run_command(url, "list")
+        assert "llama" in run_command(url, "show", "tiny")
+        assert "EG204" in (refusal := run_command(url, "cp", "tiny", "copy")), refusal
         return check_server(
             fleet, server, calls, policy="ollama", title="Ollama",
             version=json.loads(server.get("/api/version"))["version"],
-            note="It ran a tiny model with random weights.",
+            note="It ran a tiny model with random weights. The commands `ollama list` and "
+            "`ollama show` worked through the gate, and `ollama cp` printed our message.",
         )  # fmt: skip
 
 
@@ -120,10 +135,11 @@ def transformers(fleet, folder, environment, model):
     )
     server = Server(
         folder, environment / "bin/transformers", "serve", model, "--device", "cpu",
-        "--dtype", "float32", "--host", "127.0.0.1", "--port", "{port}",
+        "--dtype", "float32", "--enable-cors", "--host", "127.0.0.1", "--port", "{port}",
         HF_HUB_OFFLINE="1", HF_HUB_DISABLE_UPDATE_CHECK="1", OMP_NUM_THREADS="1",
     )  # fmt: skip
     with server.running():
+        check_preflight(fleet.serve("openai", server.port), "/v1/chat/completions")
         return check_server(
             fleet, server, calls, policy="openai", title="`transformers serve`",
             version=python_version(environment / "bin/python", "transformers"),

@@ -66,7 +66,11 @@ def kserve(fleet, folder, environment):
 
 def bentoml(fleet, folder, environment):
     calls = Calls(
-        permitted=(Call("POST /predict", {"text": "open"}, "OPEN"), Call("GET /schema.json")),
+        permitted=(
+            Call("POST /predict", {"text": "open"}, "OPEN"),
+            Call("POST /later/submit", {"text": "open"}, "task_id"),
+            Call("GET /schema.json"),
+        ),
         forbidden=Call("GET /docs.json"),
         stream=Call("POST /generate", {"text": "open"}, "OPEN"),
         health="/readyz",

@@ -1,4 +1,4 @@
-"""A service of BentoML with a call and a stream."""
+"""A service of BentoML with a call, a task and a stream."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -10,6 +10,10 @@ import bentoml
 class Shout:
     @bentoml.api
     def predict(self, text: str) -> str:
+        return text.upper()
+
+    @bentoml.task
+    def later(self, text: str) -> str:
         return text.upper()
 
     @bentoml.api
