@@ -134,9 +134,9 @@ def because(folder: Path, *words: str, **spec: str) -> tuple[str, str]:
 FROM_BODY = {"model": "{from: body, maxBytes: 4KiB}", "budgets": "{models: [a, b]}"}
 
 
-def test_a_request_without_a_model_in_its_body_is_explained_by_its_rule(tmp_path: Path) -> None:
-    decision, reasons = because(tmp_path, "--path", "/v1/models", **FROM_BODY)
-    assert (decision, reasons.partition(":")[0]) == ("permit", "rule models")
+def test_a_permit_with_a_model_from_the_body_is_explained_by_its_rule(tmp_path: Path) -> None:
+    decision, reasons = because(tmp_path, *CHATS, "--set", "request.body.model=a", **FROM_BODY)
+    assert (decision, reasons.partition(":")[0]) == ("permit", "rule chat")
 
 
 def test_a_request_with_two_models_is_explained_by_them(tmp_path: Path) -> None:
