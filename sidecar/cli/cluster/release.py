@@ -31,6 +31,7 @@ LOG_STORE_SECRET = "epochgate-log-store"  # noqa: S105, only its name
 LOG_STORE_MASTER_SECRET = "epochgate-log-store-master"  # noqa: S105, only its name
 DIGEST_SECRET, DIGEST_KEY = "epochgate-digest-key", "digest-key"
 _TOKEN_BYTES = 32
+_KUBERNETES_MIN = "1.30.0"  # as kubeVersion in Chart.yaml
 
 
 def gate_commands(namespace: str) -> list[str]:
@@ -109,7 +110,8 @@ class Release:
 
     def check_values(self) -> None:
         """Let Helm check the values, before anything in the cluster is changed."""
-        self._helm("template")
+        # `helm template` asks no cluster. Some builds assume a version that the chart refuses.
+        self._helm("template", f"--kube-version={_KUBERNETES_MIN}")
 
     def check_cluster(self) -> None:
         """Refuse to replace another fleet, or a newer trust document, in the cluster.
