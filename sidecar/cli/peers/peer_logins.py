@@ -15,8 +15,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.sync.redis_connector import Connector
 
-# Redis 7.0 closes all connections when it loads accounts. Sidecars connect again within this time,
-# so the next peer is never the second one that they miss.
+# Redis 7.0 and 7.2 close all connections when they load accounts. Sidecars connect again within
+# this time, so the next peer is never the second one that they miss.
 RECONNECT_S = 1.5
 _LOGINS_AT_ONCE = 16
 
