@@ -176,6 +176,10 @@ def _check_plan(plan: Plan, platform: str) -> None:
         if not re.fullmatch(r"[a-z]([a-z0-9-]*[a-z0-9])?", name):
             rule = "must begin with a letter, and contain only letters, digits and inner hyphens"
             raise CliError(f"--service: in Kubernetes, the name {name!r} {rule}", USAGE)
+    for name in plan.services if platform == "helm" else ():
+        if not name[-1].isalnum():
+            rule = "is the value of a label, so it must end with a letter or digit"
+            raise CliError(f"--service: in Kubernetes, the name {name!r} {rule}", USAGE)
     if len(plan.peer_urls) < _PEERS_ADVISED:
         console.print_text(
             "warning: with fewer than three peers, the failure of one stops all traffic", err=True
