@@ -14,7 +14,7 @@ priorities, so the order in which the rules were installed does not matter:
 Other connections within the pod are not changed, because the processes of a model use them.
 
 Source: nft(8); istio.io/latest/docs/ops/deployment/application-requirements/;
-linkerd.io/2/reference/iptables/
+linkerd.io/2/reference/iptables/; Linkerd's chart, partials/templates/_network-validator.tpl
 """
 
 from collections.abc import Iterable
@@ -31,6 +31,9 @@ _SYN_ACK = "ct direction reply tcp flags syn"
 # and Istio's rules give the second mark to replies.
 _AMBIENT_MARK, _AMBIENT_REPLY_MARK = "0x00000539", "0x00000111"
 _MARK = "meta mark & 0x00000fff =="
+# With Linkerd's CNI plugin, an init container listens on the outbound port of the proxy as user
+# 65534. It connects to an address outside, and the pod starts only if that connection comes back.
+_LINKERD_VALIDATOR = f'oifname "lo" tcp sport 4140 {_SYN_ACK} ct status dnat'
 
 
 def make_rules(pod: pod_network.PodNetwork, inbound_port: int, uid: int) -> tuple[Line, ...]:
@@ -103,6 +106,7 @@ def _filters(own: list[int], uid: int, *, has_exclusions: bool) -> list[Line]:
         ("mesh-user", f"{mesh} meta skuid {_listed(MESH_USERS)} accept", refused),
         ("istio-ambient", f"{mesh} {_MARK} {_AMBIENT_MARK} accept", refused),
         ("istio-ambient-reply", f"{mesh} {_MARK} {_AMBIENT_REPLY_MARK} accept", refused),
+        ("linkerd-validator", f"{_LINKERD_VALIDATOR} accept", refused),
         ("mesh-ports", f"{mesh} counter drop",
          "connections to a service that listens on a port of a service mesh"),
     ], "type filter hook output priority filter; policy accept;")  # fmt: skip

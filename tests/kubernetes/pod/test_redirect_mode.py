@@ -132,6 +132,21 @@ async def test_a_connection_through_a_mesh_passes_the_gate_in_either_order_of_th
     assert world.service.exempt == 0
 
 
+async def test_linkerds_network_validator_reaches_itself_and_nobody_else_reaches_its_port(
+    world, pod, monkeypatch
+):
+    set_variables(monkeypatch, "redirect")
+    assert intercept(world, "install") == 0
+    assert intercept(world, "check") == 0
+    with listen("::", LINKERD.outbound, socket.SO_REUSEADDR):
+        assert is_unanswered(pod, LINKERD.outbound)
+        with socket.socket() as sock:  # as a proxy connects for a client
+            sock.settimeout(0.1)
+            assert sock.connect_ex((GATE_V4, LINKERD.outbound)) == errno.EAGAIN
+        meshes.install(pod, LINKERD)
+        socket.create_connection((OUTSIDE_V4, 20001), LIMIT_S).close()
+
+
 async def test_a_gate_that_starts_before_the_proxy_of_the_mesh_opens_when_the_proxy_runs(
     world, pod, agent, monkeypatch
 ):
