@@ -4,12 +4,12 @@ Most formats quote the request line and put the status after it. The text before
 searched only for a time, so a prefix of syslog, `kubectl logs` or vLLM does no harm.
 
 Source: Apache, "Log Files"; nginx, ngx_http_log_module; Envoy, "Access logging"; Istio, "Envoy
-Access Logs".
+Access Logs"; Traefik, pkg/middlewares/accesslog.
 """
 
 import re
 
-from sidecar.cli.policy.replay.access_log.entry import Entry
+from sidecar.cli.policy.replay.access_log.entry import ABSENT, Entry
 
 SWITCHING_PROTOCOLS = 101
 
@@ -17,6 +17,8 @@ _QUOTED = r'"((?:[^"\\]|\\.)*+)"'
 _LINE = re.compile(rf'([^"]*+){_QUOTED}[ \t]+([0-9]{{1,3}}|-)(?!\S)(.*)')
 _REQUEST_LINE = re.compile(r"([A-Za-z_-]{1,32}) (.+) HTTP/[0-9](?:\.[0-9])?", re.DOTALL)
 _COMBINED = re.compile(rf" (?:[0-9]+|-) {_QUOTED} {_QUOTED}")
+# Traefik adds a counter, the router, the server and the duration to the combined format.
+_TRAEFIK = re.compile(r' [0-9]+ (?:"[^"]*+"|-) (?:"[^"]*+"|-) [0-9]+ms')
 # Istio adds fields before and after these, which end the default format of Envoy.
 _ENVOY = re.compile(rf' [0-9]+ [0-9]+ [0-9]+ \S+ {_QUOTED} {_QUOTED} {_QUOTED} {_QUOTED} "')
 _ENVOY_HEADERS = ("x-forwarded-for", "user-agent", "x-request-id", "host")
@@ -49,6 +51,10 @@ def parse(line: str) -> Entry | None:
         entry.headers |= zip(
             ("referer", "user-agent"), map(_unescape, combined.groups()), strict=True
         )
+        if _TRAEFIK.match(rest, combined.end()):  # by default, it writes `-` for every header
+            entry.headers = {
+                name: value for name, value in entry.headers.items() if value not in ABSENT
+            }
     elif envoy := _ENVOY.search(rest):
         entry.log_format = "envoy"
         entry.headers |= zip(_ENVOY_HEADERS, envoy.groups(), strict=True)

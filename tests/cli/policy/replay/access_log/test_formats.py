@@ -31,6 +31,8 @@ ENVOY_HEADERS = {
         (f'[2026-06-01T12:00:00.000Z] {LINE.replace("1.1", "2")} 200 - via_upstream - "-" '
          f"{ENVOY_END} inbound|8000|| 127.0.0.6:1 10.0.0.2:8000 10.0.0.1:2 - default", "envoy",
          NOON, ENVOY_HEADERS),
+        (f'{COMMON} "-" "-" 7 "chat@file" "http://10.0.0.2:8000" 3ms', "combined", NOON, {}),
+        (f'{COMMON} "-" "curl/8" 7 "-" "-" 0ms', "combined", NOON, {"user-agent": "curl/8"}),
         (UVICORN, "uvicorn", None, {}),
         (f"\x1b[1;36m(APIServer pid=7)\x1b[0;0m {UVICORN}".replace('"P', '"\x1b[1mP'), "uvicorn",
          None, {}),
