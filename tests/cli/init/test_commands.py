@@ -7,6 +7,8 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
+from sidecar.cli import bundled_files
+from sidecar.cli.cluster.release import Release
 from sidecar.cli.main import epochgate
 from sidecar.cli.output import questions
 from sidecar.cli.scaffold import accounts, keys, option_values
@@ -95,6 +97,7 @@ def test_a_terminal_is_asked_until_each_answer_is_valid(run, tmp_path, monkeypat
         ("--peer redis://u:secret@a:1", "--peer"),
         ("--service chat:8000", "--port"),
         ("--service a_b --for kubernetes", "in Kubernetes"),
+        ("--service chat_ --for helm", "must end with a letter or digit"),
         ("--listen 7990", "the service's port"),
         ("--image 'a b'", "--image"),
     ],
@@ -184,6 +187,16 @@ def test_the_values_of_the_chart_have_the_parts_of_the_image(run, tmp_path, imag
     assert run(f"init . --for helm --namespace Models,agents --image {image}").exit_code == 0
     values = yaml.safe_load((tmp_path / "values.yaml").read_text())
     assert (values["image"], values["namespaces"]) == (expected, ["models", "agents"])
+
+
+def test_helm_checks_the_values_for_a_version_that_the_chart_accepts(run, tmp_path, monkeypatch):
+    assert run("init . --for helm --service 7b_chat.v2").exit_code == 0
+    arguments = []
+    monkeypatch.setattr("sidecar.cli.kubectl.run", lambda *given, **_: arguments.extend(given))
+    Release.read(tmp_path).check_values()
+    chart = yaml.safe_load(bundled_files.path("deploy/helm/Chart.yaml").read_text())
+    oldest = chart["kubeVersion"].removeprefix(">=").removesuffix("-0")
+    assert arguments[:2] == ["template", f"--kube-version={oldest}"]
 
 
 @pytest.mark.parametrize(
