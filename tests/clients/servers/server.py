@@ -19,6 +19,15 @@ PROGRAMS = Path(__file__).parent / "programs"
 START_S = 300  # importing PyTorch takes minutes on a busy machine
 
 
+def _descendants(pid):
+    children = []
+    with suppress(OSError):  # the process has ended
+        for file in Path(f"/proc/{pid}/task").glob("*/children"):
+            with suppress(OSError):  # the thread has ended
+                children += map(int, file.read_text().split())
+    return [*children, *(one for child in children for one in _descendants(child))]
+
+
 class Server(Process):
     """A server with a folder, a free port and a process group of its own.
 
@@ -73,8 +82,10 @@ class Server(Process):
                 time.sleep(0.02)  # another process sends no event to wait for
             yield self
         finally:
-            with suppress(ProcessLookupError):
-                os.killpg(group, signal.SIGKILL)
+            # BentoML starts its workers in sessions of their own.
+            for leader in (group, *_descendants(group)):
+                with suppress(ProcessLookupError):
+                    os.killpg(leader, signal.SIGKILL)
             self.end()
 
 
