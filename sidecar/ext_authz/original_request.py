@@ -3,20 +3,26 @@
 The parts are written as an HTTP/1.1 head and parsed by the parser of the data plane. So a request
 gets the same checks here as in the path, except that it may ask for an upgrade: the other proxy
 carries WebSocket connections.
+
+Some proxies leave `Upgrade` out of their question, so the other headers of a WebSocket handshake
+also mark a request as one.
 """
 
 import re
 from collections.abc import Sequence
 from enum import Enum
 
+from sidecar.core.log.record import WEBSOCKET_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request.head import Header
+from sidecar.core.request.head import WEBSOCKET_LINE, Header, RequestHead
 from sidecar.proxy.context import ProxyContext
+from sidecar.proxy.http1 import websocket_handshake
 from sidecar.proxy.http1.request_parser import ParsedRequest
 
 PARTIAL_BODY = b"x-envoy-auth-partial-body"  # Envoy drops a client's own header of this name
 _METHOD_AND_TARGET = re.compile(rb"[\x21-\x7e]+ /[\x21-\x7e]*")
 _NOT_REBUILT = frozenset({b"upgrade", PARTIAL_BODY})
+_HANDSHAKE_NAMES = frozenset({b"sec-websocket-key", b"sec-websocket-version"})
 
 
 class Source(Enum):
@@ -66,9 +72,21 @@ def parse(
     if has_own_lines or has_colon or not _METHOD_AND_TARGET.fullmatch(start):
         raise ProtocolError(Reason.REQUEST_MALFORMED, "request line or header")
     request = context.request_parser.parse(raw)
-    if len(kept) < len(headers):
-        upgrades = tuple(line for line in headers if line[0] == b"upgrade")
-        if upgrades:  # policies see them, as in the path
-            request.head.removed += upgrades
-            request.head.raw = b""
+    if len(kept) < len(headers) or b"websocket" in raw:
+        _add_upgrades(request.head, headers)
     return request
+
+
+def _add_upgrades(head: RequestHead, headers: Sequence[Header]) -> None:
+    """Let policies see the offers of an upgrade, and mark a WebSocket handshake, as in the path."""
+    offers = [value.strip(b" \t") for name, value in headers if name == b"upgrade"]
+    if websocket_handshake.is_offered(offers) or any(
+        name.replace(b"_", b"-") in _HANDSHAKE_NAMES for name, _ in headers
+    ):
+        head.is_websocket = True
+        head.annotations += ((WEBSOCKET_ANNOTATION, "true"),)
+        # Permit rules compare the value exactly, so they match no offer of further protocols.
+        offers = [offer.lower() for offer in offers] or [WEBSOCKET_LINE[1]]
+    if offers:
+        head.removed += tuple((b"upgrade", offer) for offer in offers)
+        head.raw = b""

@@ -66,6 +66,8 @@ RULES = [
      "headers": [{"name": "tenant", "value": "banned"}]},
     {"name": "post", "action": "permit", "methods": ["POST"],
      "paths": [clients.CHAT, f"/{GRPC_SERVICE}/*"]},
+    {"name": "websocket", "action": "permit", "methods": ["GET"], "paths": ["/v1/realtime"],
+     "headers": [{"name": "upgrade", "value": "websocket"}]},
     {"name": "get", "action": "permit", "methods": ["GET", "HEAD"],
      "paths": ["/v1/*", "/v1/models/*", ENCODED]},
 ]  # fmt: skip

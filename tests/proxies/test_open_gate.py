@@ -108,8 +108,9 @@ def test_a_request_body_is_forwarded_before_its_end(setting, shipped, kind):
 
 @each_proxy
 def test_a_websocket_needs_a_permit(shipped, arrivals, kind):
-    with closing(WebSocket(shipped[kind].port, ADMIN)) as denied:
-        assert (denied.status, arrivals) == (403, [])
+    for target in (ADMIN, "/v1/models", "/health"):  # the last two are open to ordinary requests
+        with closing(WebSocket(shipped[kind].port, target)) as denied:
+            assert (denied.status, arrivals) == (403, [])
     with closing(WebSocket(shipped[kind].port)) as permitted:
         assert [permitted.say("one"), permitted.say("two")] == ["ONE", "TWO"]
 
