@@ -6,10 +6,11 @@ from dataclasses import replace
 import pytest
 
 from sidecar.config.sections import Address
+from sidecar.core import canonical
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
-from sidecar.core.rules import audit_policy, policy_body
+from sidecar.core.rules import audit_policy, policy, policy_body
 from sidecar.ext_authz import answer, check
 from sidecar.fence import check as fence_check
 from sidecar.fence.guard import PermitDeadline
@@ -101,12 +102,32 @@ async def test_the_token_of_a_permit_is_a_parent_and_that_of_a_denial_is_not(ada
             assert (await servers.ask(adapter, child)).verdict == verdict
 
 
-async def test_a_websocket_handshake_is_permitted_and_policies_see_its_header(adapter):
-    upgrade = ((b"connection", b"Upgrade"), (b"upgrade", b"websocket"))
+@pytest.mark.parametrize(
+    "sign",
+    [(b"upgrade", b"WebSocket"), (b"sec-websocket-key", b"a"), (b"sec_websocket_version", b"13")],
+)
+async def test_a_websocket_handshake_is_decided_as_in_the_path(adapter, sign):
+    async def verdict(*headers, target=b"/v1/chat"):
+        return (await servers.ask(adapter, Request(b"GET", target, headers))).verdict
+
+    rule = policy.RuleBody(
+        name="ws", action="permit", methods=(), paths=("/v1/chat",), in_flight="cut",
+        headers=(policy_body.HeaderEquals(name="upgrade", value="websocket"),),
+    )  # fmt: skip
+    body = policy.PolicyBody(
+        type=policy.TYPE, name="p", rules=(rule,), model=policy_body.ModelBody(max_bytes=1024)
+    )
     async with answering() as servers:
-        assert (await servers.ask(adapter, Request(b"GET", headers=upgrade))).verdict == "permit"
-        head = servers.world.recorder.decisions[0][1]
-    assert upgrade[1] in head.removed
+        assert await verdict((b"upgrade", b"h2c"), (b"x-note", b"websocket")) == "permit"
+        assert await verdict(sign) == "EG011"
+        assert await verdict(sign, target=b"/health") != "exempt"
+        republish(servers.world, policy=policy.parse(canonical.dump(body)))
+        assert await verdict(sign) == "permit"
+        head = servers.world.recorder.decisions[-1][1]
+        assert await verdict(sign, (b"upgrade", b"h2c, websocket")) in ("EG011", "EG204")
+        republish(servers.world, partial_halts=PartialHalts(models=frozenset({b"halted"})))
+        assert await verdict(sign) == "EG902"
+    assert ("websocket-handshake", "true") in head.annotations
     assert head.raw == b"", "conditions look for a name in these bytes first"
 
 

@@ -34,7 +34,7 @@ class RequestHead:
             "the model can't be determined: ". Empty if the body was not read or names a model.
         annotations: What the configuration adds to the record of the decision, as (name, value).
         raw: The received bytes, until the request is decided; empty if unknown.
-        is_websocket: Whether the request is a WebSocket handshake that this sidecar would carry.
+        is_websocket: Whether the request is a WebSocket handshake, for this or another proxy.
             Its messages are not read, and each of them can name any model.
     """
 
