@@ -61,7 +61,8 @@ class Forked:
 
     def _read_status(self, timeout):
         if self._status is None and select.select([self._channel], [], [], timeout)[0]:
-            self._status = int(self._channel.recv(16))
+            # Ctrl-C ends the fork that would report, together with the process.
+            self._status = int(self._channel.recv(16) or -signal.SIGINT)
             self._channel.close()
         return self._status
 
