@@ -23,7 +23,7 @@ ENTRIES = {entry.name: entry for entry in (*CLIENTS, *SERVERS)}
 EXAMPLES = """examples:
   make clients
   make clients ARGS="ollama go"
-  make clients ARGS=--page
+  make clients ARGS="--page anthropic"
 """
 
 
@@ -35,12 +35,12 @@ def parse_options():
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"one of: {', '.join(ENTRIES)}")
     parser.add_argument("--small", action="store_true", help="leave out large installations")
     parser.add_argument("--install", action="store_true", help="only install the environments")
-    parser.add_argument("--page", action="store_true", help="run all, and write docs/clients.md")
+    parser.add_argument("--page", action="store_true", help="write the results to docs/clients.md")
     options = parser.parse_args()
     if unknown := [name for name in options.names if name not in ENTRIES]:
         parser.error(f"unknown: {', '.join(unknown)}; choose from {', '.join(ENTRIES)}")
-    if options.page and (options.names or options.small or options.install):
-        parser.error("--page needs a run of all entries; give no other argument")
+    if options.page and options.install:
+        parser.error("--page needs a run, but --install runs nothing; give one of them")
     return options
 
 
@@ -84,6 +84,10 @@ def run_all(installed):
     return {entry: row for entry, row in rows.items() if row}
 
 
+def environments_of(entries):
+    return {environment for entry in entries for environment in entry.environments}
+
+
 def main():
     options = parse_options()
     named = [ENTRIES[name] for name in dict.fromkeys(options.names or ENTRIES)]
@@ -95,12 +99,15 @@ def main():
     if others := [entry.name for entry in chosen if entry not in passed]:
         sys.exit(f"Not passed: {', '.join(others)}. To run one again: make clients ARGS=NAME")
     if options.page:
-        page.FILE.write_text(page.render(passed), "utf-8")
-        write_pins({environment for entry in passed for environment in entry.environments})
-        console.print_text(f"Wrote {page.FILE} and {PINS}.")
+        page.write(ENTRIES.values(), passed)
+        write_pins(environments_of(ENTRIES.values()), environments_of(passed))
+        console.print_text(f"Wrote {page.FILE}, {page.ROWS.name} and {PINS.name}.")
 
 
 if __name__ == "__main__":
     for number in (signal.SIGINT, signal.SIGTERM):  # children would inherit an ignored SIGINT
         signal.signal(number, signal.default_int_handler)
-    main()
+    try:
+        main()
+    except KeyboardInterrupt:
+        sys.exit("Interrupted.")

@@ -102,13 +102,15 @@ class Python:
         return _installed(self.name, " ".join([sys.version, *self.requirements]), fill)
 
 
-def write_pins(environments):
-    """Record all versions in the virtual environments, so that other machines install the same."""
-    pins = {
+def write_pins(environments, used):
+    """Record the versions in the `used` environments, so that other machines install the same."""
+    keys = {" ".join(one.requirements) for one in environments if isinstance(one, Python)}
+    before = yaml.safe_load(PINS.read_text("utf-8"))
+    pins = {key: before[key] for key in keys & before.keys()} | {
         " ".join(one.requirements): output_of(
             _uv(), "pip", "freeze", "--quiet", "--python", one.install() / "bin/python"
         ).split()
-        for one in environments
+        for one in used
         if isinstance(one, Python)
     }
     heading = "# Requirements, and what they installed. Written by `make clients ARGS=--page`.\n"

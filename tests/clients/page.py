@@ -1,8 +1,15 @@
-"""Make docs/clients.md from the rows of a run."""
+"""Make docs/clients.md from the last run of each entry, which rows.yaml keeps."""
 
+from dataclasses import asdict
+from pathlib import Path
+
+import yaml
+
+from tests.clients.entry import Row
 from tests.paths import ROOT
 
 FILE = ROOT / "docs/clients.md"
+ROWS = Path(__file__).with_name("rows.yaml")
 NOT_RUN = "not run"
 INTRODUCTION = """\
 # Clients and servers
@@ -56,3 +63,19 @@ def render(rows):
     """Return the page for a mapping from entries to their rows."""
     by_kind = {kind: [rows[entry] for entry in rows if entry.kind == kind] for kind in SECTIONS}
     return "\n".join([INTRODUCTION, *(_section(*item) for item in by_kind.items() if item[1])])
+
+
+def stored_rows(entries):
+    """Return the rows of those entries that have been run for the page."""
+    stored = yaml.safe_load(ROWS.read_text("utf-8"))
+    return {entry: Row(**stored[entry.name]) for entry in entries if entry.name in stored}
+
+
+def write(entries, new_rows):
+    """Replace the rows of some entries, and write the page."""
+    known = stored_rows(entries) | new_rows
+    rows = {entry: known[entry] for entry in entries if entry in known}
+    document = {entry.name: asdict(row) for entry, row in rows.items()}
+    heading = "# The rows of docs/clients.md. Written by `make clients ARGS=--page`.\n"
+    ROWS.write_text(heading + yaml.safe_dump(document, sort_keys=False, width=98), "utf-8")
+    FILE.write_text(render(rows), "utf-8")
