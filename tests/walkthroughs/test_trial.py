@@ -118,6 +118,7 @@ def replay_logs(reader, isolated):
     print(report)  # noqa: T201, shown if the test fails
     assert report.endswith(reader.take("text"))
     reader.edit("policy.yaml", "  rules:\n", f"  rules:\n{reader.take('yaml')}")
+    reader.edit("cases.yaml", "            - POST /pooling\n", "")
 
 
 def mirror_requests(reader, isolated, created):
