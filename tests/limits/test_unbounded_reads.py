@@ -19,6 +19,7 @@ EXCEPTIONS = {
     "agent/port_reservation.py": _KERNEL,
     "audit/read/prover.py": "compares a file with what it is about to write there",
     "audit/sinks/cursor.py": _OWN_STATE,
+    "audit/sinks/refusals.py": _OWN_STATE,
     "audit/store": _OWN_STATE,
     "audit_report/page/report_html.py": _SHIPPED,
     "audit_report/stock": "is itself a part of the folder that it reads, so its user trusts both",

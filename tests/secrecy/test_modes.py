@@ -28,6 +28,7 @@ PUBLIC = {
     "cli/governance/export.py": "signed objects, which the governance log publishes",
     "cli/init": "configurations, which name the files of secrets but contain none",
     "cli/local_fleet": "configurations and logs, which contain no secrets",
+    "cli/options/witness_options.py": "policies for verifiers, which have only public keys",
     "cli/policy": "policies",
     "cli/proof.py": "the viewer; a proof gets its mode before it is written",
     "cli/trust/commands.py": "the trust document",
