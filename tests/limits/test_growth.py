@@ -4,8 +4,8 @@ The tests count calls of functions, which do not depend on the load of the machi
 """
 
 import cProfile
+import gc
 import itertools
-import pstats
 
 import pytest
 from msgspec.structs import replace
@@ -28,8 +28,12 @@ RULES, GROWTH_MAX = 20, 12
 
 def calls(work, *arguments):
     profile = cProfile.Profile()
-    profile.runcall(work, *arguments)
-    return pstats.Stats(profile).total_calls
+    gc.disable()  # a collection would run the finalizers of earlier tests
+    try:
+        profile.runcall(work, *arguments)
+    finally:
+        gc.enable()
+    return sum(entry.callcount for entry in profile.getstats())
 
 
 def body(rules):
