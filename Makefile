@@ -31,7 +31,11 @@ CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tes
   tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
   tests/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
   tests/simulation/test_simulation.py tests/simulation/test_command.py \
-  tests/secrecy/test_real_processes.py tests/limits/test_growth.py tests/audit_report/stock tests/cli/peers
+  tests/secrecy/test_real_processes.py tests/limits/test_growth.py tests/audit_report/stock tests/cli/peers \
+  $(foreach one,reasons fleet_reasons scopes,tests/integration/test_$(one).py) \
+  tests/processes/system/test_signals.py tests/processes/test_sidecar_with_workers.py \
+  tests/cli/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
+  tests/cli/conformance/checks/test_all_checks.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs
