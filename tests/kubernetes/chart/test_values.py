@@ -30,7 +30,8 @@ def test_the_schema_names_each_misspelt_key_and_wrong_type(trust):
     expected = [
         "'namespace' not allowed", "/namespaces': got string, want array", "/image/repository",
         "/image/digest", "/authorities/count", "'intervall' not allowed", "/peers/urls/0",
-        "'limit' not allowed", "'Chat'", "'vlm' does not match pattern '^(http|", "/embed/port",
+        "'limit' not allowed", "'Chat'", "'vlm' does not match pattern '^(", "|vllm|",
+        "/embed/port",
         "/sidecar/diskSize", "'trust' not allowed", "/drain/delay", "/logStore/enabled",
         "'retension' not allowed", "/injection/mode", "/networkPolicy/ports", "'app' not allowed",
     ]  # fmt: skip
