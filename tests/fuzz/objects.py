@@ -345,12 +345,10 @@ def check_share(data: bytes) -> None:
     assert snapshot_codec.unframe(head, body) == (7, data)
     assert snapshot_codec.unframe(head, body[1:]) == (None if data else (7, b""))
     if len(data) >= snapshot_codec.FRAME_BYTES:
-        assert (
-            snapshot_codec.unframe(
-                data[: snapshot_codec.FRAME_BYTES], data[snapshot_codec.FRAME_BYTES :]
-            )
-            is None
-        )
+        cut = snapshot_codec.FRAME_BYTES
+        found = snapshot_codec.unframe(data[:cut], data[cut:])
+        # The checksum has no key, so a fuzzer can learn it from a comparison.
+        assert found is None or snapshot_codec.frame(*found) == data
 
 
 KEY = bytes(range(fence.KEY_BYTES))
