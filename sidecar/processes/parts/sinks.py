@@ -19,7 +19,6 @@ from typing import Final, TypeVar
 from sidecar import clock
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.exporter import Exporter, Thread
-from sidecar.audit.sinks.redis_stream import RedisStream
 from sidecar.audit.sinks.shipper import SENDING, LogShipper
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.audit.sinks.sink import Sink
@@ -238,6 +237,8 @@ def _make_exporter(
     # Imported only when needed, to save memory in sidecars without sinks.
     match settings.kind:
         case "redis":
+            from sidecar.audit.sinks.redis_stream import RedisStream  # noqa: PLC0415
+
             return RedisStream(settings, domain)
         case "http":
             from sidecar.audit.sinks.opa import OpaPost  # noqa: PLC0415
