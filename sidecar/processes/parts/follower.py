@@ -4,8 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-
-from aiohttp import ClientSession
+from typing import TYPE_CHECKING
 
 from sidecar import __version__, clock, signer
 from sidecar.config.sections import SidecarConfig
@@ -40,6 +39,9 @@ from sidecar.telemetry.logs import PEER, Log
 from sidecar.telemetry.metrics import Metrics
 from sidecar.telemetry.series import Counter
 
+if TYPE_CHECKING:
+    from aiohttp import ClientSession
+
 WITNESS_FINISH_S = 2.0  # longest wait for witnesses when a sidecar ends
 
 
@@ -49,7 +51,7 @@ class RemoteCheckpoints:
 
     checkpoints: PeerCheckpoints
     collector: CosignatureCollector
-    session: ClientSession
+    session: "ClientSession | None"  # None without witnesses
 
     async def query(self) -> None:
         """Ask all of them what they remember."""
@@ -66,7 +68,8 @@ class RemoteCheckpoints:
     async def close(self) -> None:
         """Close all connections."""
         self.checkpoints.close()
-        await self.session.close()
+        if self.session is not None:
+            await self.session.close()
 
 
 def open_driver(
@@ -140,9 +143,10 @@ def open_remote_checkpoints(
         place_hold=gate.place_hold, log=log, draw=fresh_bytes,
         period_s=config.audit.checkpoint_period_ms / 1000,
     )  # fmt: skip
-    session = open_session()
+    urls = [witness.url for witness in config.audit.witnesses]
+    session = open_session() if urls else None
     collector = CosignatureCollector(
-        logs, public, [WitnessClient(witness.url, session) for witness in config.audit.witnesses],
+        logs, public, [] if session is None else [WitnessClient(url, session) for url in urls],
         witness_policy=lambda: gate.snapshot.witness_policy, place_hold=gate.place_hold, log=log,
         clock=clock.now,
         period_s=min(1.0, config.audit.checkpoint_period_ms / 4000),
