@@ -2,9 +2,10 @@
 
 The follower does no I/O itself. Some commands are answered by an event:
 
-    ReadPeer  -> PeerReplied | PeerFailed
-    Store     -> Stored | StoreFailed
-    WakeAfter -> RoundDue
+    ReadPeer   -> PeerReplied | PeerFailed
+    Store      -> Stored | StoreFailed
+    WakeAfter  -> RoundDue
+    CheckAfter -> CheckDue
     Publish, RoundEnded, Conflict, LifecycleTrace, TrustAdopted -> nothing
 
 The events `PeerHinted`, `Measured` and, ten times a second, `Ticked` have no command.
@@ -84,6 +85,11 @@ class PeerHinted:
 
 
 @dataclass(frozen=True, slots=True)
+class CheckDue:
+    """It is time to compare the two clocks, and to ask some peers for the number of orders."""
+
+
+@dataclass(frozen=True, slots=True)
 class Ticked:
     """It is time to compare the two clocks."""
 
@@ -99,6 +105,10 @@ class PeerReplied:
             single field of a hash has the key `redis_keys.field_name`.
         writes_accepted: Whether the peer accepted all writes.
         writes_denied: Whether it refused one because the account lacks the permission.
+        lengths: Key of a hash -> number of its fields. A key is missing if the peer refused to tell
+            the number; that is no failure of the read.
+        connection: Number of the connection that carried the whole read, from 1. It is another one
+            for each new connection to the peer. With 0, nothing is assumed about the connection.
     """
 
     peer: PeerId
@@ -106,6 +116,8 @@ class PeerReplied:
     values: Mapping[str, tuple[bytes, ...]]
     writes_accepted: bool = True
     writes_denied: bool = False
+    lengths: Mapping[str, int] = field(default_factory=dict)
+    connection: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +156,10 @@ class Measured:
     measurement: Measurement
 
 
-Event = RoundDue | PeerHinted | Ticked | Measured | PeerReplied | PeerFailed | Stored | StoreFailed
+Event = (
+    RoundDue | PeerHinted | CheckDue | Ticked | Measured
+    | PeerReplied | PeerFailed | Stored | StoreFailed
+)  # fmt: skip
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,6 +175,7 @@ class ReadPeer:
         fields: Single fields of hashes, as (key, field).
         writes: Commands to run first. If the peer denies them, it is read all the same.
         before_writes: Keys of strings that are read before the writes replace them.
+        lengths: Keys of hashes whose number of fields is read.
     """
 
     peer: PeerId
@@ -170,11 +186,19 @@ class ReadPeer:
     fields: tuple[tuple[str, str], ...] = ()
     writes: tuple[WriteCommand, ...] = ()
     before_writes: tuple[str, ...] = ()
+    lengths: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class WakeAfter:
     """Send `RoundDue` after a delay in milliseconds. This replaces an earlier `WakeAfter`."""
+
+    delay_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class CheckAfter:
+    """Send `CheckDue` after a delay in milliseconds. This replaces an earlier `CheckAfter`."""
 
     delay_ms: int
 
@@ -276,4 +300,4 @@ class TrustAdopted:
 
 
 Notification = RoundEnded | Conflict | LifecycleTrace | TrustAdopted
-Command = ReadPeer | WakeAfter | Store | Publish | Notification
+Command = ReadPeer | WakeAfter | CheckAfter | Store | Publish | Notification

@@ -101,7 +101,7 @@ class Follower:
 
     def handle(self, event: ev.Event, now: Now) -> list[ev.Command]:
         """Handle one event and return the commands to run, in order; `now` is current."""
-        if isinstance(event, ev.Ticked):
+        if isinstance(event, ev.Ticked | ev.CheckDue):
             return self._compare_clocks(now)
         self._now = now = self._state.clock.correct(now, self._lease_evaluator.lease_terms)
         match event:

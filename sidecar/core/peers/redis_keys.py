@@ -44,6 +44,11 @@ def beat_key(domain: str, key_id: str) -> str:
     return f"{prefix(domain)}:beat:{key_id[:KEY_ID_LETTERS]}"
 
 
+def short_beat_key(domain: str, key_id: str) -> str:
+    """String: the short form of the newest beat of one key (`core/objects/short_beat.py`)."""
+    return f"{prefix(domain)}:short:{key_id[:KEY_ID_LETTERS]}"
+
+
 def build_key(domain: str, key_id: str) -> str:
     """String: the version of the authority that signs with one key (`core/readable.py`)."""
     return f"{prefix(domain)}:build:{key_id[:KEY_ID_LETTERS]}"
