@@ -67,6 +67,7 @@ class Frame:
         self._body = body
         fields = msgspec.to_builtins(body)
         kept = {name: value for name, value in fields.items() if name not in _CHANGING}
+        kept["gov_log"] = {"origin": body.gov_log.origin}
         self.id = hashlib.sha256(canonical.encode(kept)).digest()[:FRAME_ID_BYTES]
 
     def rebuild(self, short: bytes) -> tuple[BeatBody, Envelope] | None:
@@ -86,7 +87,7 @@ class Frame:
             issued_at=issued_at,
             prev_sha256=None if previous == _NO_PREVIOUS else previous.hex(),
             fleet=FleetSummary(root=root.hex(), size=size, expected=expected, diverged=diverged),
-            gov_log=LogHead(size=log_size, root=log_root.hex()),
+            gov_log=LogHead(origin=self._body.gov_log.origin, size=log_size, root=log_root.hex()),
         )
         signatures = ((KeyId(body.issuer), signature),)
         return body, Envelope(beat.PAYLOAD_TYPE, _ENCODER.encode(body), signatures)
