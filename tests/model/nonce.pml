@@ -7,10 +7,11 @@ WHAT IS MODELLED
   supersede its epoch at any tick. Ticks and steps are those of lease.pml; V ticks are a ttl. There is
   no wall clock in this model, because checking it could only deny more.
 
-  With ENTRIES the nonce travels in an entry that nobody signs. The peers put any nonce that was made,
-  or one of their own, into the entry of this sidecar or of another one, and the authority makes a leaf
-  of it and of that instance's report. The authority may also halt this instance at any tick, and makes
-  no leaf with its report from then on. The peers hide that order from the follower.
+  With ENTRIES the follower signs one report for the whole time, and each nonce travels in an entry that
+  nobody signs. The peers put any nonce that was made, or one of their own, into the entry of this
+  sidecar or of another one, and the authority makes a leaf of it and of that instance's report. The
+  authority may also halt this instance at any tick, and makes no leaf with its report from then on. The
+  peers hide that order from the follower.
 
 THE RULES, AND THE CODE THAT KEEPS THEM
   deadline = M0 + V, with M0 read on the boot clock when the nonce was made  core/lease/lease.py: grant
@@ -144,6 +145,12 @@ proctype Follower() {
        :: beat != NONE && beat >= mark && is_mine(beat) && made_by_now(beat) && names(beat) >= epoch ->
 #ifdef FROM_RECEIPT
             start = now;
+#elif defined(BY_REPORT)
+            start = now;
+            do
+            :: start > answers[beat] && !made(start) -> start--
+            :: else -> break
+            od;
 #else
             start = answers[beat];
 #endif
@@ -168,7 +175,7 @@ proctype Gate() {
        happened = served[1] && served[2];
        assert(!happened);
 #endif
-#if defined(ENTRIES) && !defined(IN_ADVANCE)
+#if defined(ENTRIES) && !defined(IN_ADVANCE) && !defined(BY_REPORT)
        unfenced = halted != NONE && now >= halted + V;
        assert(!unfenced);
 #endif

@@ -51,8 +51,9 @@ def _variant(
     return Variant(model, name, about, tuple(defines.split()), breaks)
 
 
-_lease, _nonce, _restart, _rotation, _halt = (
-    partial(_variant, model) for model in ("lease", "nonce", "restart", "rotation", "halt")
+_lease, _nonce, _restart, _rotation, _halt, _orders = (
+    partial(_variant, model)
+    for model in ("lease", "nonce", "restart", "rotation", "halt", "orders")
 )
 
 LEASE = (
@@ -81,13 +82,15 @@ NONCE = (
     _nonce("happens", "asserts that no request is served", "HAPPENS", "happened"),
     _nonce("receipt", "a lease counts from the reply with its beat", "FROM_RECEIPT", "late"),
     _nonce("issued-first", "issued_at sampled before the reports are read", "ISSUED_FIRST", "late"),
-    _nonce("entries", "unsigned entries; the instance may be halted", "ENTRIES V=2 END=3"),
+    _nonce("entries", "one report under many unsigned nonces; a halt", "ENTRIES V=2 END=3"),
     _nonce("entries-happens", "asserts that no request is served",
            "ENTRIES V=2 END=3 HAPPENS", "happened"),
     _nonce("entries-no-report", "a leaf without the digest of the report",
            "ENTRIES V=2 END=3 NO_REPORT", "unfenced"),
     _nonce("entries-in-advance", "nonces that can be computed in advance",
            "ENTRIES V=2 END=3 IN_ADVANCE", "late"),
+    _nonce("entries-by-report", "a lease counts from the last nonce of its report",
+           "ENTRIES V=2 END=3 BY_REPORT", "late"),
 )  # fmt: skip
 
 RESTART = (
@@ -144,4 +147,13 @@ HALT = (
     _halt("look-first-nonce", "the same, freshness by nonce", "LOOK_FIRST NONCE END=4", "over"),
 )
 
-ALL = (*LEASE, *NONCE, *RESTART, *ROTATION, *HALT)
+ORDERS = (
+    _orders("rules", "no hints; a peer crashes and loses orders"),
+    _orders("happens", "asserts that the orders are always read", "HAPPENS", "happened"),
+    _orders("number-kept", "a number is kept over a new connection", "NUMBER_KEPT", "missed"),
+    _orders("too-few", "a check asks n - w peers", "ASKED=1 CRASHES=0", "missed"),
+    _orders("number-afterwards", "the number is read after the orders",
+            "NUMBER_AFTERWARDS CRASHES=0", "missed"),
+)  # fmt: skip
+
+ALL = (*LEASE, *NONCE, *RESTART, *ROTATION, *HALT, *ORDERS)
