@@ -23,6 +23,7 @@ from benchmarks import (
     proxy,
     rounds,
 )
+from benchmarks.fleet.command import fleet
 from benchmarks.progress import Progress
 from benchmarks.report import write as write_report
 from benchmarks.rounds import Bench
@@ -242,6 +243,7 @@ def _command(bench: Bench) -> click.Command:
 
 for _bench in BENCHES:
     main.add_command(_command(_bench))
+main.add_command(fleet)
 
 
 @main.command()

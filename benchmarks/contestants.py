@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks import envoy_config, machine, request
-from benchmarks.fleet import BenchmarkFleet
+from benchmarks.single_sidecar import SingleSidecar
 from sidecar.cli.local_fleet.processes import HOST, Process, free_ports, listens
 from sidecar.installation import install_command
 
@@ -301,7 +301,7 @@ class Epochgate(Contestant):
     def __init__(self, folder: Path, upstream: int, shape: Shape = Shape()) -> None:
         super().__init__(folder, upstream, shape)
         self.listen: dict[str, object] = {}
-        self._fleet: BenchmarkFleet | None = None
+        self._fleet: SingleSidecar | None = None
 
     @classmethod
     def missing(cls) -> str:
@@ -310,7 +310,7 @@ class Epochgate(Contestant):
 
     def start(self) -> None:
         load_core, core = machine.cores()
-        self._fleet = fleet = BenchmarkFleet(self.folder, self.shape.connections, self.package)
+        self._fleet = fleet = SingleSidecar(self.folder, self.shape.connections, self.package)
         fleet.sidecar.spec["listen"].update(self.listen)
         with machine.pinned(load_core):
             fleet.start_with(self.upstream)

@@ -16,9 +16,13 @@ def cpu_us(pids: Iterable[int]) -> float:
 
     It does not come from /proc/PID/stat, which counts in steps of 10 ms.
     """
+    return sum(own_cpu_us(pid) for pid in family(pids))
+
+
+def own_cpu_us(pid: int) -> float:
+    """Return user and system time of one process in microseconds."""
     # The ID of the CPU clock of a process, as clock_getcpuclockid(3) returns it.
-    clocks = [(~pid << 3) | _SCHED for pid in family(pids)]
-    return sum(time.clock_gettime_ns(clock) for clock in clocks) / NS_PER_US
+    return time.clock_gettime_ns((~pid << 3) | _SCHED) / NS_PER_US
 
 
 def resident_mib(pids: Iterable[int]) -> float:

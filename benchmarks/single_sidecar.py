@@ -20,7 +20,7 @@ PERMITTED = 200
 NS_PER_MS = 1_000_000
 
 
-class BenchmarkFleet(Fleet):
+class SingleSidecar(Fleet):
     """A fleet with one sidecar.
 
     Args:
