@@ -24,7 +24,7 @@ from sidecar.core.lease import clock_watch
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
-from sidecar.core.peers.fault import PeerError, PeerFault, PeerProblem
+from sidecar.core.peers.fault import PeerError, PeerProblem
 
 HINT_GAP_S = 0.02
 NONCE_BYTES = 32
@@ -36,10 +36,8 @@ RESUBSCRIBE_S = 1.0  # average pause before a new subscription
 class PeerReader(Protocol):
     """A peer, as the driver uses it."""
 
-    async def write_and_read(
-        self, command: ev.ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]:
-        """Return the values by key, and for each write why it was refused, or None.
+    async def exchange(self, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
+        """Write and read, and return the event for the follower.
 
         `tag` identifies the reply. This raises PeerError, also after the timeout of the peer.
         """
@@ -100,6 +98,7 @@ class FollowerDriver:
         self._disk = ThreadPoolExecutor(1, "marks")
         self._saving: asyncio.Future[None] | None = None
         self._timer: asyncio.TimerHandle | None = None
+        self._check_timer: asyncio.TimerHandle | None = None
 
     @property
     def documents(self) -> tuple[Trust, Epoch | None]:
@@ -139,6 +138,11 @@ class FollowerDriver:
                 self._reads[command.peer].put_nowait(command)
             case ev.WakeAfter():
                 self._schedule_round(command.delay_ms / 1000)
+            case ev.CheckAfter():
+                if self._check_timer is not None:
+                    self._check_timer.cancel()
+                loop, delay_s = asyncio.get_running_loop(), command.delay_ms / 1000
+                self._check_timer = loop.call_later(delay_s, self.feed, ev.CheckDue())
             case ev.Store():
                 self._stores.put_nowait(command)
             case ev.Publish():
@@ -174,7 +178,7 @@ class FollowerDriver:
         while True:
             command = await self._reads[peer].get()
             try:
-                reply = await _exchange(self._peers[peer], command, self._random_bytes(16))
+                reply = await self._peers[peer].exchange(command, self._random_bytes(16))
             except PeerError as error:
                 self._notify(PeerProblem(peer, error.kind, error.detail))
                 self._events.put_nowait(ev.PeerFailed(peer, command.round, error.kind))
@@ -239,15 +243,9 @@ async def write_to_peers(
         with suppress(PeerError):
             while is_due:
                 command = ev.ReadPeer(peer, 0, (), (), WRITE_REPLY_BYTES, (), writer.commands(peer))
-                reply = await _exchange(peers[peer], command, random_bytes(16))
+                reply = await peers[peer].exchange(command, random_bytes(16))
                 is_due = writer.on_written(
                     peer, is_accepted=reply.writes_accepted, is_denied=reply.writes_denied
                 )
 
     await asyncio.gather(*(write(peer) for peer in peers))
-
-
-async def _exchange(peer: PeerReader, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
-    values, faults = await peer.write_and_read(command, tag)
-    is_accepted, is_denied = not any(faults), PeerFault.DENIED in faults
-    return ev.PeerReplied(command.peer, command.round, values, is_accepted, is_denied)

@@ -18,7 +18,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import TypeAlias, TypeVar
 
 from sidecar.config.sections import PeerAddress
-from sidecar.core.follower.events import ReadPeer, WriteCommand
+from sidecar.core.follower.events import PeerReplied, ReadPeer, WriteCommand
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal
@@ -67,6 +67,7 @@ class Peer:
         self._connection: Connection | None = None
         self._subscription: Connection | None = None
         self._busy = False
+        self._connections = 0
 
     @property
     def id(self) -> str:
@@ -125,6 +126,20 @@ class Peer:
 
         The fault is DENIED if the account lacks the permission.
         """
+        return await self._write_and_read(command, tag, {})
+
+    async def exchange(self, command: ReadPeer, tag: bytes) -> PeerReplied:
+        """Like `execute`, but return the event for the follower."""
+        lengths: dict[str, int] = {}
+        values, faults = await self._write_and_read(command, tag, lengths)
+        return PeerReplied(
+            command.peer, command.round, values, not any(faults), PeerFault.DENIED in faults,
+            lengths, self._connections,
+        )  # fmt: skip
+
+    async def _write_and_read(
+        self, command: ReadPeer, tag: bytes, lengths: dict[str, int]
+    ) -> _WrittenAndRead:
         reads: list[CommandLine] = [("GET", key) for key in command.strings]
         reads += [("HGET", key, field) for key, field in command.fields]
         reads += [("HVALS", key) for key in command.hashes]
@@ -136,10 +151,14 @@ class Peer:
 
         async def talk(connection: Connection) -> _WrittenAndRead:
             first: list[CommandLine] = [("GET", key) for key in command.before_writes]
-            await connection.send([*first, *command.writes, *reads, ("ECHO", tag)])
+            counts: list[CommandLine] = [("HLEN", key) for key in command.lengths]
+            await connection.send([*first, *command.writes, *counts, *reads, ("ECHO", tag)])
             connection.limit(command.max_bytes + len(tag))
             replies = [await connection.reply() for _ in first]
             faults = tuple([await _write_fault(connection) for _ in command.writes])
+            for key in command.lengths:
+                if isinstance(length := await connection.any_reply(0), int):
+                    lengths[key] = length
             replies += [await connection.reply() for _ in reads]
             await _expect_tag(connection, tag)
             return _values_by_key(single, command.hashes, replies), faults
@@ -278,6 +297,7 @@ class Peer:
                 self._subscription.abort()  # the caller of `hints` then subscribes again
         if self._connection is None:
             self._connection = await self._connector.connect()
+            self._connections += 1
         return self._connection
 
     def _on_timeout(self, tag: bytes) -> PeerError:

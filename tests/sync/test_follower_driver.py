@@ -3,7 +3,7 @@
 import asyncio
 import os
 import threading
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator
 from dataclasses import replace
 from typing import Any
 
@@ -17,6 +17,7 @@ from sidecar.core.follower.events import (
     LocalStatus,
     Measured,
     Notification,
+    PeerReplied,
     ReadPeer,
     RoundEnded,
     WriteCommand,
@@ -80,9 +81,7 @@ class Peer:
         self.written: list[WriteCommand] = []
         self.hinted = asyncio.Event()
 
-    async def write_and_read(
-        self, want: ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]:
+    async def exchange(self, want: ReadPeer, tag: bytes) -> PeerReplied:
         self.reads += 1
         if self.fails:
             raise PeerError(PeerFault.TIMEOUT, "silent")
@@ -93,8 +92,8 @@ class Peer:
             for key in (*want.strings, *want.hashes)
             if (raw := kept.get(key)) is not None
         }
-        faults = tuple(None if self.takes else PeerFault.REFUSED for _ in want.writes)
-        return {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}, faults
+        values = {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}
+        return PeerReplied(want.peer, want.round, values, self.takes or not want.writes)
 
     async def hints(self, channel: str) -> AsyncIterator[None]:
         while True:
