@@ -10,6 +10,11 @@ A full disk is an exception. A process that replaces a file repeatedly can keep 
 a spare (`spare=True`, `<name>.spare`). If there is no room for a new file, the spare is overwritten
 instead, because its space is already reserved.
 
+A process that replaces a file several times a second uses `AlternatingFile`, which creates no file
+and removes none:
+
+    overwrite the spare -> fdatasync it -> exchange the two names -> fsync the folder
+
 Source: fsync(2); rename(2); link(2); fallocate(2).
 """
 
@@ -18,6 +23,7 @@ import ctypes
 import errno
 import fcntl
 import os
+import stat
 from pathlib import Path
 
 # A full disk, a quota or a limit on the file size: these errors may be temporary.
@@ -30,6 +36,9 @@ _libc = ctypes.CDLL(None, use_errno=True)
 _fallocate = getattr(_libc, "fallocate", None)  # only Linux has it
 if _fallocate is not None:
     _fallocate.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_longlong, ctypes.c_longlong)
+
+_renameat2 = getattr(_libc, "renameat2", None)  # only Linux has it
+_EXCHANGE = 2  # RENAME_EXCHANGE, linux/fs.h
 
 _FULL_SYNC: int | None = getattr(fcntl, "F_FULLFSYNC", None)  # only macOS has it
 _NO_FULL_SYNC = frozenset({errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL})
@@ -66,6 +75,81 @@ def replace(path: Path, body: bytes, mode: int = 0o600, *, spare: bool = False) 
         _keep_spare(path, kept, mode)
     temporary.replace(path)
     sync_folder(path.parent)
+
+
+class AlternatingFile:
+    """A file that is replaced often. It has the guarantees of `replace` with `spare=True`.
+
+    The spare may be overwritten only if it is durable that the name of the file does not lead to
+    it. That is unknown at the start and after an error, so `replace` is used then. It is also used
+    where the file system cannot exchange names.
+
+    Args:
+        path: The file; its folder must exist. No other process may write it.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._folder = os.fsencode(path.parent)
+        self._name = os.fsencode(path.name)
+        self._spare = os.fsencode(path.stem + ".spare")
+        self._temporary = os.fsencode(path.stem + ".new")
+        self._can_exchange = _renameat2 is not None
+        self._are_names_durable = False
+
+    def replace(self, body: bytes) -> None:
+        """Replace the content durably. Blocks; run it outside the event loop.
+
+        Raises:
+            OSError: the file has its old or its new content, and neither is damaged.
+        """
+        may_overwrite = self._are_names_durable and self._can_exchange
+        self._are_names_durable = False
+        if not (may_overwrite and self._exchange(body)):
+            replace(self._path, body, spare=True)
+        self._are_names_durable = True
+
+    def _exchange(self, body: bytes) -> bool:
+        """Replace the file by its spare. Return False if it is unchanged and needs `replace`."""
+        assert _renameat2 is not None, "the caller has checked this"
+        folder = os.open(self._folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+        try:
+            # `replace` uses up a temporary file that was left over, or reports what is in its way.
+            if os.access(self._temporary, os.F_OK, dir_fd=folder):
+                return False
+            if not self._overwrite_spare(folder, body):
+                return False
+            if _renameat2(folder, self._spare, folder, self._name, _EXCHANGE) != 0:
+                self._can_exchange = ctypes.get_errno() in {errno.ENOENT, *NO_SPACE}
+                return False
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+        return True
+
+    def _overwrite_spare(self, folder: int, body: bytes) -> bool:
+        try:
+            descriptor = os.open(self._spare, _FLAGS | os.O_NONBLOCK, dir_fd=folder)
+        except OSError:
+            return False
+        try:
+            status = os.fstat(descriptor)
+            # Another name of the spare may be the file itself, or may belong to a backup.
+            is_usable = status.st_nlink == 1 and status.st_mode == stat.S_IFREG | 0o600
+            if not is_usable or os.write(descriptor, body) != len(body):
+                return False
+            if status.st_size > len(body):
+                os.ftruncate(descriptor, len(body))
+            if status.st_size != len(body):
+                allocate(descriptor, len(body) + MARGIN_BYTES)
+            os.fdatasync(descriptor)
+        except OSError as error:
+            if error.errno not in NO_SPACE:
+                raise
+            return False
+        finally:
+            os.close(descriptor)
+        return True
 
 
 def allocate(descriptor: int, size: int) -> int:

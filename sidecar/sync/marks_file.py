@@ -2,12 +2,18 @@
 
 * The file is replaced atomically and durably. After `save` has returned, the new marks survive a
   power loss; if it fails, the old ones remain.
-* The previous file is kept as a spare, so that marks can be saved even if the disk is full.
+* The previous file is kept as a spare and takes the next marks. Saving therefore creates no file,
+  and works even if the disk is full.
 * Only a missing file means a first start. A file that can't be read is an error.
 * Errors are raised and not retried here, because the follower decides what they mean.
 """
 
+import asyncio
+import threading
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
+from queue import SimpleQueue
 
 from sidecar import atomic_file
 
@@ -23,6 +29,7 @@ class MarksStore:
 
     def __init__(self, folder: Path) -> None:
         self._path = folder / FILE
+        self._file = atomic_file.AlternatingFile(self._path)
 
     @property
     def path(self) -> Path:
@@ -46,4 +53,57 @@ class MarksStore:
         Raises:
             OSError: The new bytes may be stored or not. If not, the old ones remain.
         """
-        atomic_file.replace(self._path, body, spare=True)
+        self._file.replace(body)
+
+
+# Gets None if the marks are durable, or else the error. Only an OSError is a fault of the disk.
+OnSaved = Callable[[Exception | None], None]
+
+
+class MarksWriter:
+    """Saves marks in the order of their arrival, in a thread that does nothing else.
+
+    Args:
+        save: Stores bytes durably, as `MarksStore.save` does.
+    """
+
+    def __init__(self, save: Callable[[bytes], None]) -> None:
+        self._save = save
+        self._jobs: SimpleQueue[tuple[bytes | None, OnSaved, bool]] = SimpleQueue()
+        self._is_running = False
+
+    def submit(self, body: bytes, on_saved: OnSaved) -> None:
+        """Save marks, and then call `on_saved` in the running event loop."""
+        self._start()
+        self._jobs.put((body, on_saved, False))
+
+    async def close(self, last_body: bytes | None = None) -> None:
+        """Wait for the submitted marks, save the last ones if there are any, and end the thread.
+
+        Raises:
+            OSError: The last marks may be stored or not.
+        """
+        ended: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
+        self._start()
+        self._jobs.put((last_body, ended.set_result, True))
+        if (error := await asyncio.shield(ended)) is not None:
+            raise error
+
+    def _start(self) -> None:
+        if not self._is_running:
+            loop = asyncio.get_running_loop()
+            threading.Thread(target=self._run, args=(loop,), name="marks", daemon=True).start()
+            self._is_running = True
+
+    def _run(self, loop: asyncio.AbstractEventLoop) -> None:
+        is_last = False
+        while not is_last:
+            body, on_saved, is_last = self._jobs.get()
+            result = None
+            try:
+                if body is not None:
+                    self._save(body)
+            except Exception as error:  # noqa: BLE001, handed to the event loop
+                result = error
+            with suppress(RuntimeError):  # the event loop is already closed
+                loop.call_soon_threadsafe(on_saved, result)
