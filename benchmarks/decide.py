@@ -4,6 +4,7 @@ The policy is compiled, the lease is real, and the journal is on a disk; no othe
 process. The sequencer, which hashes records outside the hot path, is not included.
 """
 
+import itertools
 import tempfile
 import timeit
 from collections.abc import Callable
@@ -38,6 +39,8 @@ from sidecar.telemetry.observer import Observer
 
 RULES = (1, 10, 32, 1_000, 10_000)
 ASKING_RULES = (10, 32, 10_000)  # with an expression of five clauses
+ONE_PATH_RULES = (10, 100, 3_000)  # with conditions, more do not fit into a policy
+DIFFERENCES = ("header", "host", "condition")
 SHOWN_RULES = 32  # the number of rules in targets 6 and 8
 PORT = 9000
 HOUR_MS = 3_600_000
@@ -60,11 +63,11 @@ def run(rounds: int, loops: int, folder: Path) -> dict[str, object]:
     measured: list[figures.Round] = []
     with machine.pinned(machine.cores()[1]), tempfile.TemporaryDirectory() as scratch:
         snapshots = {count: snapshot(count) for count in RULES}
-        asking = {count: snapshot(count, asks=True) for count in ASKING_RULES}
+        others = _other_snapshots()
         for number in range(1, rounds + 1):
             click.echo(f"decide: round {number} of {rounds}", err=True)
             bench = _Path(Path(scratch) / str(number), snapshots[SHOWN_RULES])
-            steps = {**_decisions(snapshots, asking), **bench.steps()}
+            steps = {**_decisions(snapshots, others), **bench.steps()}
             measured.append({name: _time(step, loops) for name, step in steps.items()})
             bench.close()
     growth = figures.ratios(measured, "permit, 10000 rules", {"growth": "permit, 10 rules"})
@@ -76,19 +79,28 @@ def run(rounds: int, loops: int, folder: Path) -> dict[str, object]:
     )  # fmt: skip
 
 
+def _other_snapshots() -> dict[str, Snapshot]:
+    """Return the snapshots whose rules do not differ only by path, by the name of their case."""
+    found = {f"permit by five clauses, {n} rules": snapshot(n, asks=True) for n in ASKING_RULES}
+    for difference, count in itertools.product(DIFFERENCES, ONE_PATH_RULES):
+        raw = request.one_path_policy_bytes(count, difference)
+        found[f"permit by {difference}, {count} rules for one path"] = _snapshot_with(raw)
+    return found
+
+
 def _time(step: Step, loops: int) -> float:
     return timeit.timeit(step, number=loops) / loops * 1e9
 
 
-def _decisions(snapshots: dict[int, Snapshot], asking: dict[int, Snapshot]) -> dict[str, Step]:
+def _decisions(snapshots: dict[int, Snapshot], others: dict[str, Snapshot]) -> dict[str, Step]:
     """Return a call for each kind of decision, after checking its outcome once."""
     steps: dict[str, Step] = {}
     now = clock.now()
     chat = request.head()
     for count, snapshot in snapshots.items():
         steps[f"permit, {count} rules"] = _checked(Permit, snapshot, chat, now)
-    for count, snapshot in asking.items():
-        steps[f"permit by five clauses, {count} rules"] = _checked(Permit, snapshot, chat, now)
+    for name, snapshot in others.items():
+        steps[name] = _checked(Permit, snapshot, chat, now)
     shown = snapshots[SHOWN_RULES]
     wild = request.head(path=request.WILD_PATH)
     steps["permit by wildcard"] = _checked(Permit, shown, wild, now)
@@ -175,9 +187,12 @@ class _Path:
 
 def snapshot(count: int, *, asks: bool = False) -> Snapshot:
     """Return the snapshot of a running sidecar whose policy has `count` rules; see `request`."""
+    return _snapshot_with(request.policy_bytes(count, asks=asks))
+
+
+def _snapshot_with(raw: bytes) -> Snapshot:
     now = clock.now()
     under, epoch_keys, beat_key = _trust(now.wall)
-    raw = request.policy_bytes(count, asks=asks)
     table = request.routes_bytes(PORT)
     plan = EpochPlan(policy=raw, routes=table, life_ms=HOUR_MS)
     epoch, _ = object_signer.make_epoch(plan, under, None, epoch_keys, now.wall)

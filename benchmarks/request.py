@@ -113,6 +113,27 @@ def policy_bytes(count: int, *, asks: bool = False) -> bytes:
     return canonical.encode({"_type": policy.TYPE, "name": "bench", "rules": rules})
 
 
+def one_path_policy_bytes(count: int, difference: str) -> bytes:
+    """Return a policy with `count` rules for the path of the request, of which the last permits it.
+
+    The rules differ by the value of a `header`, by their `host`, or by a `condition`.
+    """
+    name = "Host" if difference == "host" else "X-Stainless-Lang"
+    rules = []
+    for number, value in enumerate([*(f"v{n}" for n in range(count - 1)), HEADERS[name]]):
+        rule = _rule(f"r{number}", "permit", PATH, [{"name": name.lower(), "value": value}])
+        if difference == "condition":
+            code: list[Json] = [
+                ["name", "request.headers"], ["string", name.lower()], ["index_map", 0, 1],
+                ["string", value], ["equals", 2, 3],
+            ]  # fmt: skip
+            text = f'request.headers["{name.lower()}"] == "{value}"'
+            rule["conditions"] = [{"expression": {"code": code, "text": text}, "name": "c"}]
+            rule["headers"] = []
+        rules.append(rule)
+    return canonical.encode({"_type": policy.TYPE, "name": "bench", "rules": [*rules]})
+
+
 def routes_bytes(port: int) -> bytes:
     """Return a route table that leads every path to one loopback port."""
     return canonical.encode({

@@ -29,6 +29,11 @@ def is_same_host(sent: str, written: str) -> bool:
     return wanted_port in ("", port) or (not port and wanted_port in _DEFAULT_PORTS)
 
 
+def host_name(value: str) -> str:
+    """Return the name of a host without its port. Hosts with different names are never the same."""
+    return _split(value)[0]
+
+
 @lru_cache(maxsize=1024)
 def _split(value: str) -> tuple[str, str]:
     """Return the normalised name and the port, which is empty if there is none."""
@@ -67,6 +72,11 @@ class Host(str):
         made = super().__new__(cls, name)
         made._whole = f"{name}:{port}" if port else name
         return made
+
+    @property
+    def name(self) -> str:
+        """The `host_name` of every text that equals this host."""
+        return host_name(self._whole)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, str) and is_same_host(self._whole, other)

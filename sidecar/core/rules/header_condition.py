@@ -15,10 +15,10 @@ Source: RFC 9110 sections 5.3, 5.6.4 and 5.6.6; RFC 3875 section 4.1.18.
 
 import re
 import string
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from sidecar.core.request.head import Header, RequestHead
-from sidecar.core.request.host import is_same_host
+from sidecar.core.request.host import host_name, is_same_host
 
 _ALPHANUMERIC = (string.ascii_letters + string.digits).encode()
 _LOOSE_NAME = bytes(code if code in _ALPHANUMERIC else ord("-") for code in range(256))
@@ -54,6 +54,16 @@ def loose_name(name: bytes) -> bytes:
     return _LOOSE_NAMES[name]
 
 
+def lookup_values(name: bytes, value: bytes) -> list[bytes]:
+    """Return what `ReceivedLines.lookup_values` contains for each request that meets a condition.
+
+    Args:
+        name: Name of the header, as `loose_name` returns it.
+        value: The value that the condition requires.
+    """
+    return [_host_name(value)] if name == b"host" else _parts(value)
+
+
 class ReceivedLines:
     """All header lines of one request, prepared once for all rules.
 
@@ -61,13 +71,14 @@ class ReceivedLines:
         head: The request head.
     """
 
-    __slots__ = ("_lines", "_names", "_parts", "_text")
+    __slots__ = ("_lines", "_lookup_values", "_names", "_parts", "_text")
 
     def __init__(self, head: RequestHead) -> None:
         self._text = head.raw.lower()
         self._lines = head.removed + head.headers if head.removed else head.headers
         self._names: list[bytes] | None = None  # the loose form of each
         self._parts: dict[bytes, list[bytes]] = {}
+        self._lookup_values: dict[bytes, set[bytes]] = {}
 
     def lacks(self, word: bytes) -> bool:
         """Return whether no header name contains this word.
@@ -85,18 +96,14 @@ class ReceivedLines:
         Args:
             name: Name as `loose_name` returns it.
         """
-        if self._names is None:
-            self._names = [
-                _LOOSE_NAMES[name] if type(name) is bytes else name.translate(_LOOSE_NAME)
-                for name, _ in self._lines
-            ]
+        names = self._loose_names()
         # What stands last for the headers that a record does not have is no plain `bytes`. A name
         # is compared with it only if no other line has it.
-        if name not in self._names:
+        if name not in names:
             return ()
         return [
             line
-            for line, loose in zip(self._lines, self._names, strict=True)
+            for line, loose in zip(self._lines, names, strict=True)
             if type(loose) is bytes and loose == name
         ]
 
@@ -107,6 +114,29 @@ class ReceivedLines:
             joined = b",".join([value for _, value in self.find_lines(name)])
             parts = self._parts[name] = _parts(joined)
         return parts
+
+    def names_among(self, wanted: Mapping[bytes, object]) -> set[bytes]:
+        """Return the loose names of the headers that were received and are keys of `wanted`."""
+        return wanted.keys() & self._loose_names()
+
+    def lookup_values(self, name: bytes) -> set[bytes]:
+        """Return the values by which the rules with a condition on one header are found."""
+        values = self._lookup_values.get(name)
+        if values is None:
+            if name == b"host":
+                values = {_host_name(value) for _, value in self.find_lines(name)}
+            else:
+                values = set(self.parts(name))
+            self._lookup_values[name] = values
+        return values
+
+    def _loose_names(self) -> list[bytes]:
+        if self._names is None:
+            self._names = [
+                _LOOSE_NAMES[name] if type(name) is bytes else name.translate(_LOOSE_NAME)
+                for name, _ in self._lines
+            ]
+        return self._names
 
 
 class HeaderCondition:
@@ -149,6 +179,10 @@ class HeaderCondition:
             return wanted[0] in parts
         # A value of nothing but separators has no parts.
         return _has_run(parts, wanted) if wanted else value in [sent for _, sent in received]
+
+
+def _host_name(value: bytes) -> bytes:
+    return host_name(value.decode("latin-1")).encode()
 
 
 def _parts(value: bytes) -> list[bytes]:

@@ -20,7 +20,8 @@ If the policy has a rollout, the instance's key and the policy's name select one
 variants. Both variants are checked, but only the selected one is compiled. The digest covers the
 whole bundle.
 
-A policy is compiled once per epoch, outside the request path.
+A policy is compiled once per epoch, outside the request path. If many rules share a path pattern,
+an index (`index/`) leaves out those that cannot match the request.
 """
 
 from dataclasses import dataclass
@@ -41,6 +42,8 @@ from sidecar.core.rules.evaluation_context import (
 )
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import ReceivedLines
+from sidecar.core.rules.index import rule_index
+from sidecar.core.rules.index.rule_index import RuleIndex
 from sidecar.core.rules.path_patterns import PathIndex
 from sidecar.core.rules.policy_body import (
     DRAIN_MAX_MS,
@@ -132,7 +135,7 @@ class Policy:
 
     __slots__ = (
         "_annotations",
-        "_paths",
+        "_index",
         "audit_policy",
         "budgets",
         "has_expressions",
@@ -176,7 +179,12 @@ class Policy:
         has_clauses = any(rule.conditions or rule.validations for rule in self.rules)
         self.has_expressions = has_clauses or bool(self._annotations)
         self.has_only_rules = not self.has_expressions and self.parent is None
-        self._paths = PathIndex([[path.encode() for path in rule.paths] for rule in body.rules])
+        # A replay has getters of its own, and must notice each header and value that a rule reads.
+        self._index: RuleIndex | PathIndex = (
+            RuleIndex(body.rules, all_getters)
+            if getters is GETTERS and rule_index.is_worthwhile(body.rules)
+            else PathIndex([[path.encode() for path in rule.paths] for rule in body.rules])
+        )
 
     def match(self, head: RequestHead) -> Rule | None:
         """Return the first rule that matches, or None if the request is denied.
@@ -184,8 +192,13 @@ class Policy:
         Only for policies without expressions, and not for WebSocket handshakes.
         """
         lines: ReceivedLines | None = None
-        for index in self._paths.candidates(head.path):
-            rule = self.rules[index]
+        if isinstance(self._index, PathIndex):
+            numbers: rule_index.Candidates = self._index.candidates(head.path)
+        else:
+            lines = ReceivedLines(head)
+            numbers = self._index.candidates(head.path, lines, None)
+        for number in numbers:
+            rule = self.rules[number]
             if rule.methods and head.method not in rule.methods:
                 continue
             if rule.headers:
@@ -219,8 +232,14 @@ class Policy:
         and clause if the expression raises an error.
         """
         head, has_skipped = context.head, False
-        for index in self._paths.candidates(head.path):
-            rule = self.rules[index]
+        if isinstance(self._index, PathIndex):
+            numbers: rule_index.Candidates = self._index.candidates(head.path)
+        else:
+            # A rule that skips a handshake changes the reason, whatever its expressions say.
+            values = None if head.is_websocket else context
+            numbers = self._index.candidates(head.path, context.lines, values)
+        for number in numbers:
+            rule = self.rules[number]
             if rule.methods and head.method not in rule.methods:
                 continue
             if rule.headers and not headers_hold(rule, context.lines):

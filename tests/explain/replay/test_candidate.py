@@ -55,6 +55,12 @@ def test_a_header_condition_on_an_unrecorded_header_is_not_replayable(tmp_path: 
     assert asks.group_of(PLAIN).why == "not recorded: header x"
 
 
+def test_the_unrecorded_header_is_named_among_many_rules_for_one_path(tmp_path: Path) -> None:
+    no = "{name: r%d, action: deny, paths: [/v1/**], headers: [{name: x, value: '%d'}]}"
+    many = candidate(tmp_path, *(no % (n, n) for n in range(20)), CHAT)
+    assert many.group_of(PLAIN).why == "not recorded: header x"
+
+
 def test_a_failing_expression_is_a_denial_if_its_values_are_recorded(tmp_path: Path) -> None:
     asks = candidate(tmp_path, when("request.headers['x'] == '1'"))
     listing = Candidate(

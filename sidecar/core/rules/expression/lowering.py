@@ -43,12 +43,19 @@ def lower(
     Returns:
         A function that raises `EvaluationError` and no other exception.
     """
+    return lower_node(body, len(body.code) - 1, names)
+
+
+def lower_node(
+    body: ExpressionBody, root: int, names: Mapping[str, Callable[[F], object]]
+) -> Callable[[F], object]:
+    """Like `lower`, for the part of an expression at the node `root`, which is inside no macro."""
     getters = cast("Names", names)
     depths = _depths(body.code)
     terms: list[Term] = []
     for index, node in enumerate(body.code):
         terms.append(_term(node, terms, depths[index], getters, depths))
-    return cast("Callable[[F], object]", terms[-1].evaluate)
+    return cast("Callable[[F], object]", terms[root].evaluate)
 
 
 def _depths(code: Nodes) -> list[int]:
@@ -60,7 +67,7 @@ def _depths(code: Nodes) -> list[int]:
     for index in range(len(code) - 1, -1, -1):
         op, *operands = code[index]
         for place, operand in enumerate(operands):
-            if op not in _LEAVES and isinstance(operand, int):
+            if op not in LEAVES and isinstance(operand, int):
                 depths[operand] = depths[index] + (op in COMPREHENSIONS and place == 1)
     return depths
 
@@ -103,4 +110,4 @@ def _fold_constant(evaluate: Evaluate, operands: Sequence[Term]) -> Term:
         return Term(evaluate)
 
 
-_LEAVES = frozenset(("bool", "string", "name", "item", *NUMBERS))
+LEAVES = frozenset(("bool", "string", "name", "item", *NUMBERS))
