@@ -21,6 +21,7 @@ from sidecar.core.peers import redis_keys
 NAME_PAYLOAD_TYPE = "application/vnd.epochgate.pod-name.v1"
 NAME_LETTERS = 32
 
+REPORT_INTERVAL_MAX_MS = 30_000  # longest time between two reports of a sidecar that runs
 REPORT_LIFETIME_MS = 90_000
 NONCE_LIFETIME_MS = 30_000
 LOG_LIFETIME_MS = 30 * 24 * 3600 * 1000
