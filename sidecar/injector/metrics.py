@@ -2,10 +2,8 @@
 
 from collections.abc import Iterator
 
-from prometheus_client.core import Metric
-
 from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, Histogram
+from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, Histogram, Metric
 
 RESULTS = ("injected", "unchanged", "refused", "invalid", "overloaded")
 
@@ -32,5 +30,5 @@ class InjectorMetrics(process_metrics.ProcessMetrics):
         yield from (self.reviews, self.duration, INVALID_REQUESTS, *process_metrics.series())
 
     def collect(self) -> Iterator[Metric]:
-        """Yield the current samples, as prometheus_client asks for them."""
+        """Yield the current samples."""
         return (series.family() for series in self.series())

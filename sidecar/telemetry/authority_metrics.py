@@ -6,11 +6,9 @@ The figures are counted where the work is done and read here at each scrape.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
-from prometheus_client.metrics_core import Metric
-
 from sidecar.telemetry import expiry_metrics, logs, process_metrics
 from sidecar.telemetry.logs import Log
-from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
+from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
 
 _MS_PER_S = 1000
 

@@ -12,8 +12,6 @@ import platform
 from collections import Counter as Counts
 from collections.abc import Callable, Iterator, Sequence
 
-from prometheus_client.core import Metric
-
 from sidecar import __version__
 from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
@@ -33,6 +31,7 @@ from sidecar.telemetry.series import (
     Counter,
     Gauge,
     Histogram,
+    Metric,
 )
 
 NO_REASON = "none"

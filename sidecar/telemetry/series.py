@@ -7,14 +7,8 @@ counter that appears together with its first event.
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Final
-
-from prometheus_client.core import (
-    CounterMetricFamily,
-    GaugeMetricFamily,
-    HistogramMetricFamily,
-    Metric,
-)
 
 from sidecar.core.instant import NS_PER_MS
 
@@ -39,6 +33,29 @@ class Buckets:
     ROUND_NS: Final = tuple(
         n * NS_PER_MS for n in (1, 2, 5, 10, 25, 50, 100, 200, 300, 500, 1000, 2000)
     )
+
+
+@dataclass(slots=True)
+class Sample:
+    """One line of the response to /metrics."""
+
+    name: str
+    labels: dict[str, str]
+    value: float
+
+
+@dataclass(slots=True)
+class Metric:
+    """The current samples of a counter, a gauge or a histogram.
+
+    Attributes:
+        name: For a counter, the name without `_total`.
+    """
+
+    name: str
+    type: str
+    documentation: str
+    samples: list[Sample]
 
 
 class Counter:
@@ -68,12 +85,12 @@ class Counter:
         """Return the current samples."""
         if self.source is not None:
             self.values[()] = self.source()
-        family = CounterMetricFamily(
-            self.name.removesuffix("_total"), self.about, None, self.labels
-        )
-        for values, count in self.values.items():
-            family.add_metric(values, count / self.per_unit)
-        return family
+        name = self.name.removesuffix("_total")
+        samples = [
+            Sample(f"{name}_total", _named(self.labels, values), count / self.per_unit)
+            for values, count in self.values.items()
+        ]
+        return Metric(name, "counter", self.about, samples)
 
 
 class Gauge:
@@ -103,10 +120,11 @@ class Gauge:
         if self.source is not None:
             value = self.source()
             self.values = {} if value is None else {(): value}
-        family = GaugeMetricFamily(self.name, self.about, None, self.labels)
-        for values, value in self.values.items():
-            family.add_metric(values, value)
-        return family
+        samples = [
+            Sample(self.name, _named(self.labels, values), value)
+            for values, value in self.values.items()
+        ]
+        return Metric(self.name, "gauge", self.about, samples)
 
 
 class Histogram:
@@ -132,17 +150,21 @@ class Histogram:
 
     def family(self) -> Metric:
         """Return the current cumulative buckets."""
-        buckets, total = [], 0
+        samples, total = [], 0
         names = [*(str(bound / NS_PER_S) for bound in self.bounds_ns), "+Inf"]
         for name, count in zip(names, self.counts, strict=True):
             total += count
-            buckets.append((name, total))
-        family = HistogramMetricFamily(self.name, self.about)
-        family.add_metric([], buckets, self.sum_ns / NS_PER_S)
-        return family
+            samples.append(Sample(f"{self.name}_bucket", {"le": name}, total))
+        samples.append(Sample(f"{self.name}_count", {}, total))
+        samples.append(Sample(f"{self.name}_sum", {}, self.sum_ns / NS_PER_S))
+        return Metric(self.name, "histogram", self.about, samples)
 
 
-# Counted by `http_server.py`, in every role that has a port.
+def _named(labels: tuple[str, ...], values: tuple[str, ...]) -> dict[str, str]:
+    return dict(zip(labels, values, strict=False))
+
+
+# Counted by `http_server.py`, and in a sidecar by `status_server.py`.
 INVALID_REQUESTS = Counter(
     "epochgate_port_invalid_requests_total",
     "Requests to the status port or the public port that were not valid HTTP.",

@@ -2,11 +2,9 @@
 
 from collections.abc import Callable, Iterator, Mapping
 
-from prometheus_client.metrics_core import Metric
-
 from sidecar.console.peers import PeerWatcher
 from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge
+from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
 
 _PREFIX = "epochgate_console_"
 
