@@ -76,15 +76,18 @@ def run(role: str, config: Path, exit_delay_s: int = 0) -> int:
     Returns:
         The exit status: 0, 69 if a resource is taken or broken, or 78 for an invalid configuration.
     """
-    from sidecar.authority.state_file import StateError  # noqa: PLC0415 (see above)
+    start_errors: tuple[type[Exception], ...] = (StartError, KeyFileError)
+    if role == "authority":
+        from sidecar.authority.state_file import StateError  # noqa: PLC0415 (see above)
 
+        start_errors += (StateError,)
     status = EXIT_OK
     try:
         uvloop.run(_run_role(role, config))
     except* ConfigError as group:
         _print_errors(group)
         status = EXIT_CONFIGURATION
-    except* (StartError, StateError, KeyFileError) as group:
+    except* start_errors as group:
         _print_errors(group)
         status = EXIT_UNAVAILABLE
     if status != EXIT_OK and exit_delay_s > 0:

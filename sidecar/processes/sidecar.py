@@ -7,7 +7,6 @@ from pathlib import Path
 from sidecar import signer
 from sidecar.config import read
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.processes import sidecar_with_workers
 from sidecar.processes.control_plane import GateParts, run_control_plane
 from sidecar.processes.data_plane.servers import Servers, log_addresses
 from sidecar.processes.parts import audit_log, parent_keys
@@ -30,6 +29,11 @@ async def run_sidecar(path: Path) -> None:
     loaded = add_pod_ports(read.read_sidecar(path, os.environ), os.environ)
     for name in (audit_log.INSTANCE_KEY, audit_log.DIGEST_KEY):
         signer.restrict_access(loaded.config.state_dir / name)
+    if loaded.config.workers == 1:
+        await run_control_plane(loaded, LocalDataPlane, log_fields={"workers": 1})
+        return
+    from sidecar.processes import sidecar_with_workers  # noqa: PLC0415 (to save memory without any)
+
     workers = sidecar_with_workers.choose_worker_count(loaded.config)
     if workers.number > 1:
         await sidecar_with_workers.run_with_workers(loaded, workers)

@@ -8,14 +8,13 @@ import socket
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import TYPE_CHECKING
 
 from sidecar import clock
 from sidecar.config.sections import Address, SidecarConfig, UnixAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.request.parent_decision import DecisionTokens
-from sidecar.ext_authz.http_server import HttpServer
-from sidecar.ext_authz.server import AuthzServer
 from sidecar.installation import install_command
 from sidecar.processes.parts.shutdown import port_error
 from sidecar.processes.start_error import StartError
@@ -25,6 +24,9 @@ from sidecar.proxy.fence_signer import FenceSigner
 from sidecar.proxy.server import Server, make_context
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
+
+if TYPE_CHECKING:
+    from sidecar.ext_authz.server import AuthzServer
 
 # The keys below `spec.listen`.
 INBOUND, AUTHZ_HTTP, AUTHZ_GRPC = "inbound", "authz.http", "authz.grpc"
@@ -75,6 +77,8 @@ class Servers:
             fence, tokens=tokens,
         )  # fmt: skip
         if settings.authz_http is not None:
+            from sidecar.ext_authz.http_server import HttpServer  # noqa: PLC0415 (saves memory)
+
             given = socks.get(AUTHZ_HTTP, ())
             self._all[AUTHZ_HTTP] = HttpServer(context(), settings.authz_http, given)
         if settings.authz_grpc is not None:
@@ -146,7 +150,7 @@ def log_addresses(log: Log, addresses: Mapping[str, Address | UnixAddress]) -> N
         )
 
 
-def _import_grpc_server() -> Callable[..., AuthzServer]:
+def _import_grpc_server() -> "Callable[..., AuthzServer]":
     try:
         from sidecar.ext_authz.grpc_server import GrpcServer  # noqa: PLC0415 (needs an extra)
     except ImportError:
