@@ -17,7 +17,7 @@ from sidecar.console.server.context import Context, Part
 from sidecar.console.server.guard import Guard
 from sidecar.console.server.metrics import ConsoleMetrics
 from sidecar.console.server.streams import Streams
-from sidecar.telemetry import status_port
+from sidecar.telemetry import http_server, status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
 
@@ -87,6 +87,6 @@ class Console:
             metrics=metrics.render,
             draining=lambda: self._is_ending,
         )
-        handlers = {one.get_info()["path"]: one.handler for one in status.router.routes()}
+        handlers = {path: http_server.handler_of(route) for path, route in status.items()}
         handlers["/healthz"] = handlers["/livez"]
         return [web.get(path, handler) for path, handler in handlers.items()]

@@ -3,12 +3,11 @@
 * The path says where the client's method and target are. It is never guessed from headers, because
   Envoy passes on a client's own `X-Forwarded-Uri`.
 * A proxy takes a reset connection for a fault of the sidecar, and a client must not be able to
-  cause one. After a refusal, the sidecar therefore reads on until the proxy closes the connection
-  or sends nothing for `LINGER_S`. For the same reason, idle connections stay open.
+  cause one. After a refusal, the sidecar therefore reads on (`answering_connection.py`). For the
+  same reason, idle connections stay open.
 """
 
 import asyncio
-from contextlib import suppress
 from typing import cast
 
 from sidecar.core.reason import ProtocolError, Reason
@@ -19,20 +18,20 @@ from sidecar.ext_authz.original_request import Source, UnclearRequestError
 from sidecar.proxy.connection_limit import Admission, Connections
 from sidecar.proxy.context import ProxyContext
 from sidecar.proxy.http1 import serializer
+from sidecar.proxy.http1.answering_connection import AnsweringConnection
 from sidecar.proxy.http1.body_decoder import BodyDecoder, choose_decoder
 
 ENVOY_PREFIX = b"/authz/envoy"
 FORWARDED_PATH = b"/authz/forwarded"
 FORWARDED_NAMES = (b"x-forwarded-method", b"x-forwarded-uri", b"x-forwarded-host")
 HEAD_EXTRA_BYTES = 512  # by which an authorization request may exceed the client's head
-LINGER_S = 2.0
 
 _NOT_THE_CLIENTS = frozenset({b"host", *FORWARDED_NAMES})
 _PERMIT_LINE = serializer.status_line(200)
 _DENIAL_LINE = serializer.status_line(403)
 
 
-class HttpConnection(asyncio.Protocol):
+class HttpConnection(AnsweringConnection):
     """One connection. It answers one authorization request at a time.
 
     Args:
@@ -41,24 +40,18 @@ class HttpConnection(asyncio.Protocol):
     """
 
     __slots__ = (
-        "_body", "_buffer", "_check", "_connections", "_context", "_ending", "_idle_since",
-        "_is_head", "_is_waiting", "_keep_alive", "_timer", "_transport", "_write_full",
+        "_body", "_check", "_connections", "_context", "_idle_since", "_is_head", "_keep_alive",
     )  # fmt: skip
 
     def __init__(self, context: ProxyContext, connections: "Connections[HttpConnection]") -> None:
+        super().__init__()
         self._context = context
         self._connections = connections
-        self._transport: asyncio.Transport
-        self._buffer = b""
         self._check: Check | None = None
         self._body: BodyDecoder | None = None  # None until the head is complete
-        self._timer: asyncio.TimerHandle | None = None
         self._idle_since = context.clock().boot
         self._is_head = False  # whether the authorization request has the method HEAD
         self._keep_alive = False
-        self._is_waiting = False  # for the disk, or for the next turn of the event loop
-        self._write_full = False
-        self._ending = False
 
     @property
     def waiting_since(self) -> int:
@@ -68,10 +61,6 @@ class HttpConnection(asyncio.Protocol):
     def evict(self) -> None:
         """Close this idle connection to make room for a new one."""
         self._context.observer.on_malformed_request(Reason.CONNECTION_LIMIT)
-        self._transport.abort()
-
-    def close(self) -> None:
-        """Close the connection, because the process stops."""
         self._transport.abort()
 
     # Called by asyncio.
@@ -86,36 +75,13 @@ class HttpConnection(asyncio.Protocol):
         if admission is Admission.DROPPED:
             self._transport.close()
 
-    def data_received(self, data: bytes) -> None:
-        """Process bytes from the proxy."""
-        if self._ending:
-            self._linger()
-            return
-        self._buffer = self._buffer + data if self._buffer else data
-        self._advance()
-
-    def eof_received(self) -> bool:
-        """Close the connection. A proxy that closes its side no longer waits for an answer."""
-        return False
-
-    def connection_lost(self, error: Exception | None) -> None:  # noqa: ARG002 (asyncio's)
+    def connection_lost(self, error: Exception | None) -> None:
         """Clean up after the connection has closed."""
         self._connections.discard(self)
-        self._ending, self._buffer = True, b""
-        self._cancel_timer()
+        super().connection_lost(error)
         check, self._check = self._check, None
         if check is not None:
             check.end()
-
-    def pause_writing(self) -> None:
-        """Answer no more requests, because the proxy does not read the answers."""
-        self._write_full = True
-
-    def resume_writing(self) -> None:
-        """Go on, because the proxy has read the answers."""
-        self._write_full = False
-        if not self._is_waiting:
-            self._resume()
 
     # Reading.
 
@@ -141,15 +107,8 @@ class HttpConnection(asyncio.Protocol):
                 self._timer = loop.call_later(max(0, check.seconds_left), self._on_timeout, check)
             if self._body is None:
                 return
-        if self._buffer and not self._is_waiting:  # other connections get their turn first
-            self._is_waiting = True
-            asyncio.get_running_loop().call_soon(self._resume)
-
-    def _resume(self) -> None:
-        self._is_waiting = False
-        if not self._transport.is_closing():
-            self._transport.resume_reading()
-            self._advance()
+        if self._buffer and not self._is_waiting:
+            self._let_others_go_first()
 
     def _read(self, check: Check) -> bool:
         """Read what has arrived of a request, and return whether the request is complete."""
@@ -226,11 +185,7 @@ class HttpConnection(asyncio.Protocol):
         if self._keep_alive:
             self._idle_since = self._context.clock().boot
         else:
-            self._ending, self._buffer = True, b""
-            self._linger()
-            with suppress(OSError, RuntimeError):  # the proxy has closed the connection already
-                self._transport.resume_reading()
-                self._transport.write_eof()
+            self._end()
         check.end()
 
     def _encode(self, answer: Answer) -> bytes:
@@ -241,15 +196,6 @@ class HttpConnection(asyncio.Protocol):
             _PERMIT_LINE if answer.permits else _DENIAL_LINE, b"".join(lines), len(answer.body),
             b"" if self._keep_alive else serializer.CLOSE, b"" if self._is_head else answer.body,
         )  # fmt: skip
-
-    def _linger(self) -> None:
-        self._cancel_timer()
-        self._timer = asyncio.get_running_loop().call_later(LINGER_S, self._transport.abort)
-
-    def _cancel_timer(self) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
 
 
 def _split_headers(lines: list[bytes]) -> list[Header]:

@@ -43,7 +43,7 @@ from sidecar.processes.start import begin_start, finish_start
 from sidecar.processes.start_error import StartError
 from sidecar.processes.system.signals import Shutdown
 from sidecar.signer import FileSigner
-from sidecar.telemetry import authority_metrics, logs, status_port
+from sidecar.telemetry import authority_metrics, http_server, logs, status_port
 from sidecar.telemetry.certificates import tls_servers
 from sidecar.telemetry.expiry_watch import ExpiryWatch
 from sidecar.telemetry.logs import Log
@@ -172,12 +172,13 @@ def _status_app(driver: IssuerDriver, expiries: ExpiryWatch, shutdown: Shutdown)
         figures = authority_metrics.state(driver.status, rows)
         return {**figures, "beat_key": driver.key.key_id, "expiries": expiries.state()}
 
-    return status_port.build(
+    routes = status_port.build(
         not_ready=lambda: None if driver.status.is_ready else Reason.NOT_SYNCED,
         state=state,
         metrics=authority_metrics.AuthorityMetrics(driver.status, expiries.entries).render,
         draining=shutdown.requested.is_set,
     )
+    return http_server.status_application(routes)
 
 
 def _key_paths(config: AuthorityConfig) -> dict[Role, Path]:

@@ -30,7 +30,7 @@ from sidecar.processes.parts import audit_log, follower
 from sidecar.processes.parts.audit_log import AuditLog
 from sidecar.processes.parts.integrity import IntegrityReporter
 from sidecar.processes.parts.network import open_peers
-from sidecar.processes.parts.ports import listen
+from sidecar.processes.parts.ports import open_status_port
 from sidecar.processes.parts.sinks import Sinks, open_sinks
 from sidecar.processes.parts.state_changes import StateChangeWatcher
 from sidecar.processes.reporting.gate_report import GateReport, WorkerFaults
@@ -212,12 +212,12 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         problems += parts.observer.diagnosis.problems
         return {**plane.state(), "expiries": expiries.state(), "problems": problems}
 
-    app = status_port.build(
+    routes = status_port.build(
         not_ready=plane.not_ready_reason, state=state, metrics=plane.render_metrics,
         draining=shutdown.requested.is_set,
     )  # fmt: skip
-    status = await listen(app, config.status, parts.log, pod_addresses=config.proxy.pod_addresses)
-    opened.push_async_callback(status.cleanup)
+    status = await open_status_port(routes, config.status, parts.log, config.proxy.pod_addresses)
+    opened.push_async_callback(status.close)
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(parts.audit_log.run())
         jobs = (

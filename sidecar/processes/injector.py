@@ -52,7 +52,7 @@ async def run_injector(path: Path) -> None:
         # The status port opens last, so a pod that is ready also accepts admission requests.
         runner = await _listen_with_tls(webhook.application(), settings.webhook, tls, log)
         ports.push_async_callback(runner.cleanup)
-        runner = await listen(status, settings.status, log)
+        runner = await listen(http_server.status_application(status), settings.status, log)
         ports.push_async_callback(runner.cleanup)
         await shutdown.requested.wait()
         # API servers send requests here until they have learnt that this pod is ending.

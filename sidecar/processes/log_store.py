@@ -25,7 +25,7 @@ from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.processes.system import state_folder
 from sidecar.processes.system.signals import Shutdown
-from sidecar.telemetry import logs, status_port
+from sidecar.telemetry import http_server, logs, status_port
 from sidecar.telemetry.logs import Log
 
 DELETE_PERIOD_S = 60.0
@@ -87,12 +87,13 @@ def _make_app(store: Store, receiver: Receiver, shutdown: Shutdown) -> web.Appli
         return {"role": "log-store", "logs": store.logs, **space, "refused": receiver.refused}
 
     # A full store stays ready, so that its senders learn why their records are refused.
-    app = status_port.build(
+    routes = status_port.build(
         not_ready=lambda: None,
         state=state,
         metrics=LogStoreMetrics(store, receiver).render,
         draining=shutdown.requested.is_set,
     )
+    app = http_server.status_application(routes)
     app.router.add_post(PATH, receiver.receive)
     return app
 

@@ -63,7 +63,7 @@ def encode_response(
         b"content-type: %b\r\n" % caller.form.content_type if body else b"",
         b"content-length: %d\r\n" % len(body),
         b"cache-control: no-store\r\n",
-        _date_header(now.wall // 1000),
+        date_header(now.wall // 1000),
         denial_headers(failure, caller.form, decision_id),
         METHODS_HEADER if reason is Reason.METHOD_NOT_ALLOWED else b"",
         receipt_header(receipt),
@@ -76,7 +76,8 @@ def encode_response(
 
 
 @lru_cache(maxsize=1)
-def _date_header(second: int) -> bytes:
+def date_header(second: int) -> bytes:
+    """Return the header line `date` for a Unix time."""
     return f"date: {formatdate(second, usegmt=True)}\r\n".encode()
 
 

@@ -1,4 +1,4 @@
-"""The aiohttp server behind every HTTP port of Epochgate except those of the data plane.
+"""The aiohttp server behind every HTTP port of Epochgate except those of a sidecar.
 
 aiohttp logs each malformed request with a traceback and with what the client sent, and its response
 repeats those bytes and names the versions of Python and aiohttp. Middleware can't change that,
@@ -14,9 +14,11 @@ from functools import partial
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
+from sidecar.telemetry import status_port
 from sidecar.telemetry.series import INVALID_REQUESTS
 
 _Handle = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
+_Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _CLIENT_ERRORS = (HttpProcessingError, web.RequestPayloadError)
 _BAD_REQUEST = (
     b"HTTP/1.1 400 Bad Request\r\nServer: epochgate\r\nContent-Type: text/plain\r\n"
@@ -116,6 +118,39 @@ async def _check_expectation(handle: _Handle, request: web.BaseRequest) -> web.S
 
 async def _name_server(_: web.Request, response: web.StreamResponse) -> None:
     response.headers["Server"] = "epochgate"  # the default names the versions of aiohttp and Python
+
+
+def status_application(routes: status_port.Routes) -> web.Application:
+    """Return an application that serves the routes of a status port. A role can add others."""
+    app = web.Application(middlewares=[_errors_as_json])
+    for path, route in routes.items():
+        app.router.add_get(path, handler_of(route))  # also serves HEAD
+    app.on_response_prepare.append(_set_status_headers)
+    return app
+
+
+def handler_of(route: status_port.Route) -> _Handler:
+    """Return the handler for one route of a status port."""
+
+    async def handle(request: web.Request) -> web.Response:
+        response = route(request.rel_url.raw_query_string, request.headers.get("Accept", ""))
+        return web.Response(status=response.status, body=response.body, headers=response.headers)
+
+    return handle
+
+
+@web.middleware
+async def _errors_as_json(request: web.Request, handler: _Handler) -> web.StreamResponse:
+    try:
+        return await handler(request)
+    except web.HTTPException as error:
+        headers = {"Allow": error.headers["Allow"]} if "Allow" in error.headers else {}
+        body = {"status": error.status, "error": error.reason}
+        return web.json_response(body, status=error.status, headers=headers)
+
+
+async def _set_status_headers(_: web.Request, response: web.StreamResponse) -> None:
+    response.headers.update(status_port.HEADERS)
 
 
 async def serve(

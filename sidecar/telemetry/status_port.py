@@ -9,16 +9,43 @@
 * /readyz?local also returns 503 while a fault of this pod closes the gate; see `readiness.py`.
 * The port is read-only and shows no secrets. It ignores the Host header, never redirects, and sends
   no CORS headers.
+
+`processes/reporting/status_server.py` serves these routes in a sidecar, and `http_server.py` in the
+other roles.
 """
 
-from collections.abc import Awaitable, Callable, Mapping
-
-from aiohttp import web
+import json
+from collections.abc import Callable, Mapping
+from http import HTTPStatus
+from typing import Final, NamedTuple
+from urllib.parse import parse_qs
 
 from sidecar.core.reason import Reason
 from sidecar.telemetry.readiness import local_readiness
 
-_Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
+HEADERS: Final = {
+    "Cache-Control": "no-store",
+    "X-Content-Type-Options": "nosniff",
+    "Server": "epochgate",
+}
+
+
+class Response(NamedTuple):
+    """A response of the status port."""
+
+    status: int
+    content_type: str
+    body: bytes
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """The headers that it has besides `HEADERS`."""
+        methods = {"Allow": "GET,HEAD"} if self.status == HTTPStatus.METHOD_NOT_ALLOWED else {}
+        return {"Content-Type": self.content_type, **methods}
+
+
+Route = Callable[[str, str], Response]  # takes the query as it was sent, and the Accept header
+Routes = Mapping[str, Route]  # by path
 
 
 def build(
@@ -27,8 +54,8 @@ def build(
     state: Callable[[], Mapping[str, object]],
     metrics: Callable[[str], tuple[bytes, str]],
     draining: Callable[[], bool] = lambda: False,
-) -> web.Application:
-    """Return the application that serves the status port.
+) -> Routes:
+    """Return the routes of the status port.
 
     Args:
         not_ready: Returns why the process could not serve yet, or None.
@@ -37,51 +64,36 @@ def build(
         draining: Returns whether the process was asked to stop.
     """
 
-    async def livez(_: web.Request) -> web.Response:
-        return web.json_response({"status": "ok"})
+    def livez(_query: str, _accept: str) -> Response:
+        return _as_json({"status": "ok"})
 
-    async def readyz(request: web.Request) -> web.Response:
+    def readyz(query: str, _accept: str) -> Response:
+        options = parse_qs(query, keep_blank_values=True)
         reason = Reason.DRAINING if draining() else not_ready()
         is_ready = reason is None
-        if "local" in request.query and not draining():
+        if "local" in options and not draining():
             is_ready, reason = local_readiness(state(), reason)
         body: dict[str, object] = {"status": "ok" if is_ready else "not ready"}
         if reason is not None:
             body |= {"reason": reason.code, "title": reason.title}
-        if "verbose" in request.query:
+        if "verbose" in options:
             body["state"] = state()
-        return web.json_response(body, status=200 if is_ready else 503)
+        return _as_json(body, 200 if is_ready else 503)
 
-    async def scrape(request: web.Request) -> web.Response:
-        body, content_type = metrics(request.headers.get("Accept", ""))
-        return web.Response(body=body, headers={"Content-Type": content_type})
+    def scrape(_query: str, accept: str) -> Response:
+        body, content_type = metrics(accept)
+        return Response(200, content_type, body)
 
-    async def show_state(_: web.Request) -> web.Response:
-        return web.json_response(state())
+    def show_state(_query: str, _accept: str) -> Response:
+        return _as_json(state())
 
-    app = web.Application(middlewares=[_errors_as_json])
-    for path, handler in (
-        ("/livez", livez),
-        ("/readyz", readyz),
-        ("/metrics", scrape),
-        ("/v1/state", show_state),
-    ):
-        app.router.add_get(path, handler)  # also serves HEAD
-    app.on_response_prepare.append(_set_headers)
-    return app
+    return {"/livez": livez, "/readyz": readyz, "/metrics": scrape, "/v1/state": show_state}
 
 
-@web.middleware
-async def _errors_as_json(request: web.Request, handler: _Handler) -> web.StreamResponse:
-    try:
-        return await handler(request)
-    except web.HTTPException as error:
-        headers = {"Allow": error.headers["Allow"]} if "Allow" in error.headers else {}
-        body = {"status": error.status, "error": error.reason}
-        return web.json_response(body, status=error.status, headers=headers)
+def error_response(status: int) -> Response:
+    """Return the response for a path or a method that the port does not have."""
+    return _as_json({"status": status, "error": HTTPStatus(status).phrase}, status)
 
 
-async def _set_headers(_: web.Request, response: web.StreamResponse) -> None:
-    response.headers["Cache-Control"] = "no-store"
-    response.headers["X-Content-Type-Options"] = "nosniff"
-    response.headers["Server"] = "epochgate"  # the default names the versions of aiohttp and Python
+def _as_json(body: Mapping[str, object], status: int = 200) -> Response:
+    return Response(status, "application/json; charset=utf-8", json.dumps(body).encode())

@@ -31,9 +31,10 @@ class Port:
         assert self._started.wait(10)
 
     def _run(self) -> None:
-        app = status_port.build(
+        routes = status_port.build(
             not_ready=lambda: None, state=lambda: self.state, metrics=lambda _: (b"", "text/plain")
         )
+        app = http_server.status_application(routes)
         sockets = [socket.create_server(("127.0.0.1", 0))]
         runner = self._loop.run_until_complete(http_server.serve(app, sockets))
         self.port = runner.addresses[0][1]

@@ -1,11 +1,14 @@
-"""The responses of the status port."""
+"""The responses of the status port, from the server of a sidecar and that of other roles."""
 
 import logging
+import socket
 
+import aiohttp
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.telemetry import status_port
+from sidecar.processes.reporting.status_server import StatusServer
+from sidecar.telemetry import http_server, status_port
 
 
 class Process:
@@ -21,14 +24,23 @@ def process():
     return Process()
 
 
-@pytest.fixture
-async def client(process, aiohttp_client):
-    app = status_port.build(
+@pytest.fixture(params=["sidecar", "other roles"])
+async def client(request, process):
+    routes = status_port.build(
         not_ready=lambda: process.reason,
         state=lambda: process.state,
         metrics=lambda accept: (b"x 1\n", "text/plain; version=0.0.4; charset=utf-8"),
     )
-    return await aiohttp_client(app)
+    sock = socket.create_server(("127.0.0.1", 0))
+    if request.param == "sidecar":
+        server = StatusServer(routes, [sock])
+        await server.start()
+        close = server.close
+    else:
+        close = (await http_server.serve(http_server.status_application(routes), [sock])).cleanup
+    async with aiohttp.ClientSession(f"http://127.0.0.1:{sock.getsockname()[1]}") as session:
+        yield session
+    await close()
 
 
 async def test_a_sidecar_that_never_had_a_lease_is_alive_but_not_ready(client):
@@ -57,7 +69,7 @@ async def test_state_and_metrics_are_served(client):
     assert metrics.headers["Content-Type"].startswith("text/plain; version=0.0.4")
 
 
-@pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS"])
+@pytest.mark.parametrize("method", ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "TRACE", "PURGE"])
 async def test_only_get_and_head_are_allowed(method, client):
     response = await client.request(method, "/v1/state")
     assert response.status == 405
@@ -72,7 +84,7 @@ async def test_head_returns_the_headers_of_get_without_a_body(path, client):
     get, head = await client.get(path), await client.head(path)
     assert head.status == get.status
     assert await head.read() == b""
-    assert {**head.headers, "Date": ""} == {**get.headers, "Date": ""}
+    assert {**head.headers, "Date": "", "date": ""} == {**get.headers, "Date": "", "date": ""}
 
 
 @pytest.mark.parametrize("path", ["/", "/livez/", "/v1/State", "/debug", "/v1"])
@@ -82,8 +94,9 @@ async def test_other_paths_get_404_as_json(path, client):
     assert (await response.json())["status"] == 404
 
 
-async def test_the_host_header_is_ignored(client):
-    response = await client.get("/livez", headers={"Host": "evil.example"})
+@pytest.mark.parametrize("host", ["evil.example", "", "fd00::1", "evil%2Fsocket"])
+async def test_the_host_header_is_ignored(host, client):
+    response = await client.get("/livez", headers={"Host": host})
     assert response.status == 200
     assert "evil" not in await response.text()
 
