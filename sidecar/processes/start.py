@@ -94,8 +94,9 @@ def finish_start(log: Log, *, worker: bool = False) -> Shutdown:
     """
     struct_types.prepare()
     # All objects so far are permanent. Without freezing them, each full garbage collection would
-    # scan them and stop the event loop for about 30 ms.
-    gc.collect()
+    # scan them and stop the event loop for about 30 ms. Nearly all garbage of the start is young,
+    # so a full collection would only delay the first permit.
+    gc.collect(1)
     gc.freeze()
     credential_renewal.watch(log)
     return signals.watch(log, repeatable=not worker)
