@@ -1,11 +1,13 @@
 """A process that cannot start prints one line with the problem and the fix, and opens no port."""
 
+import re
 import socket
 import subprocess
 import sys
 import time
 from pathlib import Path
 
+import aiohttp
 import pytest
 import yaml
 
@@ -13,6 +15,12 @@ from tests.integration.harness import HOST, Hand, Sidecar
 from tests.valkey import ValkeyServer
 
 LIMIT_S = 20
+IMPORTED = re.compile(r"^import time:.*\| +(\S+)$", re.MULTILINE)
+NOT_IN_A_PLAIN_SIDECAR = (
+    "aiohttp", "click", "google", "grpc", "http.client", "http.server", "importlib.metadata",
+    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli", "sidecar.ext_authz",
+    "sidecar.processes.worker_supervisor",
+)  # fmt: skip
 # Libraries complain about an open session only if the garbage collector happens to find it.
 COLLECTING_AT_EXIT = """
 import gc
@@ -213,8 +221,6 @@ def test_a_second_sidecar_on_one_journal_is_refused(sidecar: Sidecar) -> None:
 
 
 async def test_without_peers_the_sidecar_runs_and_denies_with_a_reason(sidecar: Sidecar) -> None:
-    import aiohttp  # noqa: PLC0415 - only here
-
     await sidecar.start()
     async with aiohttp.ClientSession() as session:
         async with session.post(sidecar.url + "/v1/chat/completions", json={}) as response:
@@ -227,11 +233,25 @@ async def test_without_peers_the_sidecar_runs_and_denies_with_a_reason(sidecar: 
     assert sidecar.end() == 0
 
 
-def test_a_running_sidecar_imports_no_terminal_library() -> None:
-    """The process in the container must not need the memory of the command line."""
-    code = "import sys, sidecar.processes.run; print(sorted({'click', 'rich'} & set(sys.modules)))"
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout.strip() == "[]"
+async def test_a_plain_sidecar_imports_no_large_library_and_nothing_once_it_listens(
+    sidecar: Sidecar,
+) -> None:
+    """Each pod pays for an import. A late one would stall requests, or fail after an upgrade."""
+    sidecar.program = ("-X", "importtime", *Sidecar.program)
+    try:
+        await sidecar.start()
+        async with aiohttp.ClientSession() as session:
+            status = f"http://{HOST}:{sidecar.status}"
+            for url in (sidecar.url, f"{status}/metrics", f"{status}/readyz?local&verbose"):
+                async with session.get(url) as response:
+                    await response.read()
+    finally:
+        assert sidecar.end() == 0
+    before, _, after = sidecar.output().partition('"event": "listening"')
+    assert IMPORTED.findall(after) == []
+    modules = set(IMPORTED.findall(before))
+    assert "sidecar.proxy.server" in modules
+    assert [name for name in NOT_IN_A_PLAIN_SIDECAR if name in modules] == []
 
 
 def test_the_guarantee_is_logged_at_start_in_milliseconds(sidecar: Sidecar) -> None:
