@@ -77,6 +77,7 @@ class TrustFileWatch:
 
     def __init__(self, path: Path, pinned: Trust, log: Log) -> None:
         self._path, self._file, self._log = path, pinned, log
+        self._content: bytes | None = None  # from which `_file` was last read again
         self._problem: str | None = None
         self.state_problem: str | None = None
 
@@ -117,5 +118,13 @@ class TrustFileWatch:
             await asyncio.sleep(PERIOD_S)
             # This is the previous reading, so the peers have had time to bring the same document.
             self.compare(used())
-            with suppress(StartError, RuntimeError):  # half written, or no thread is available
-                self._file = await asyncio.to_thread(load_trust, self._path)
+            # The file may be missing or half written, or no thread may be available.
+            with suppress(OSError, ProtocolError, RuntimeError):
+                self._file = await asyncio.to_thread(self._read_again)
+
+    def _read_again(self) -> Trust:
+        content = saved_text.read_signed(self._path)
+        if content == self._content:
+            return self._file
+        document, self._content = trust.parse(content, clock.now().wall), content
+        return document

@@ -15,6 +15,7 @@ The process that follows the peers starts the workers and sends them snapshots.
 """
 
 import asyncio
+import contextlib
 import socket
 import sys
 from collections.abc import Callable, Sequence
@@ -23,9 +24,11 @@ import msgspec
 import uvloop
 
 from sidecar import __version__, clock, escape, shared_memory
+from sidecar.audit.news import News
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.gate import Gate, closed_reason
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
+from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.reason import ProtocolError
 from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND, Servers
 from sidecar.processes.parts import audit_log, parent_keys
@@ -37,12 +40,22 @@ from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError
 from sidecar.processes.system import core_files, signals
 from sidecar.processes.system.signals import Shutdown
-from sidecar.processes.worker_config import HURRY, REPORT_S, WorkerConfig, WorkerStatus, receive
+from sidecar.processes.worker_config import (
+    HURRY,
+    NEW_CHECKPOINT,
+    QUIET_FIGURES_MS,
+    QUIET_REPORT_S,
+    REPORT_S,
+    WorkerConfig,
+    WorkerStatus,
+    receive,
+)
 from sidecar.signer import KeyFileError
 from sidecar.telemetry import aggregation, logs
 from sidecar.telemetry.logs import Log
 from sidecar.telemetry.metrics import Metrics
 from sidecar.telemetry.observer import Observer
+from sidecar.telemetry.series import Counter
 
 EXIT_UNAVAILABLE = 69
 _CHUNK_BYTES = 4096
@@ -61,6 +74,7 @@ class SnapshotReceiver:
         is_orphaned: Whether the other process is gone and no further snapshot will come.
         is_hurried: Whether the worker was told not to wait for running exchanges.
         snapshot: The last snapshot.
+        news: Announces each message.
     """
 
     def __init__(
@@ -72,6 +86,7 @@ class SnapshotReceiver:
         self._log = log
         self.is_orphaned = self.is_hurried = False
         self.snapshot = CLOSED
+        self.news = News()
 
     @property
     def generation(self) -> int:
@@ -103,6 +118,7 @@ class SnapshotReceiver:
         except OSError:
             message = b""
         self.read()
+        self.news.announce()
         self.is_hurried = self.is_hurried or HURRY in message
         if not message:
             self.is_orphaned = True
@@ -145,6 +161,12 @@ class Worker:
             channel, shared_memory.Reader(worker_config.snapshots), self.gate, self.log
         )
         self._reports = shared_memory.Writer(worker_config.reports, exclusive=False)
+        self._channel = channel
+        self._counters = [one for one in vars(self.metrics).values() if isinstance(one, Counter)]
+        self._figures, self._figures_at = aggregation.Figures(), BootNs(0)
+        self._activity: object = None  # everything by which the last report could have changed
+        observers.append(lambda _: self.snapshots.news.announce())
+        self.audit_log.journal.also_on_work(self.snapshots.news.announce)
 
     def _open_audit_log(self, config: WorkerConfig) -> AuditLog:
         return audit_log.open_audit_log(
@@ -153,14 +175,14 @@ class Worker:
         )  # fmt: skip
 
     async def watch(self, shutdown: Shutdown) -> None:
-        """Check the snapshot and the clocks periodically, and report.
+        """Check the snapshot and report: periodically, but while idle mainly with each snapshot.
 
         If the worker is orphaned and its lease has expired, this requests its end.
         """
+        news = self.snapshots.news
         while True:
             self.snapshots.read()
-            self.state_changes.check_snapshot(self.gate.snapshot)
-            self.report()
+            is_busy = self.report() or self.server.connections or self.server.in_flight
             if (
                 self.snapshots.is_orphaned
                 and closed_reason(self.snapshots.snapshot, clock.now()) is not None
@@ -168,27 +190,48 @@ class Worker:
                 shutdown.requested.set()
             if self.snapshots.is_hurried and not shutdown.hurried:
                 shutdown.hurry()
-            await asyncio.sleep(REPORT_S)
+            if is_busy or self.snapshots.is_orphaned or self.audit_log.journal.unsequenced:
+                await asyncio.sleep(REPORT_S)
+            else:
+                await news.wait(news.count, QUIET_REPORT_S)
 
-    def report(self) -> None:
-        """Write a status report for the process that started this worker."""
+    async def announce_checkpoints(self) -> None:
+        """Tell the other process of each new checkpoint, because it sends them out."""
+        news, seen = self.audit_log.checkpoint_news, 0
+        while await news.wait(seen):
+            seen = news.count
+            with contextlib.suppress(OSError):  # it is gone, or has yet to read earlier messages
+                self._channel.send(NEW_CHECKPOINT)
+            self.snapshots.news.announce()
+
+    def report(self) -> bool:
+        """Write a status report; return whether anything has happened since the last one."""
         snapshot, now = self.gate.snapshot, clock.now()
         reason = closed_reason(snapshot, now)
-        self.metrics.inflight.set(self.server.in_flight)
-        self.metrics.connections.set(self.server.connections)
+        in_flight, connections = self.server.in_flight, self.server.connections
+        audit = self.audit_log.state()
+        counts = [sum(counter.values.values()) for counter in self._counters]
+        before, self._activity = self._activity, (counts, in_flight, connections, audit, reason)
+        is_active = self._activity != before
+        if is_active or now.boot - self._figures_at >= QUIET_FIGURES_MS * NS_PER_MS:
+            self.metrics.inflight.set(in_flight)
+            self.metrics.connections.set(connections)
+            self._figures = aggregation.read_figures(self.metrics.series())
+            self._figures_at = now.boot
         status = WorkerStatus(
             boot=now.boot,
             generation=self.snapshots.generation,
             state=snapshot.state(now).value,
             reason=None if reason is None else reason.code,
             holds=tuple(hold.reason.code for hold in snapshot.holds),
-            in_flight=self.server.in_flight,
-            connections=self.server.connections,
-            audit=self.audit_log.state(),
-            figures=aggregation.read_figures(self.metrics.series()),
+            in_flight=in_flight,
+            connections=connections,
+            audit=audit,
+            figures=self._figures,
             local_holds=tuple((hold.reason.code, hold.kind) for hold in self.gate.local_holds),
         )
         self._reports.publish(msgspec.json.encode(status))
+        return is_active
 
 
 async def run_worker(channel: socket.socket) -> None:
@@ -209,7 +252,11 @@ async def run_worker(channel: socket.socket) -> None:
     try:
         async with asyncio.TaskGroup() as tasks:
             audit_task = tasks.create_task(worker.audit_log.run())
-            watching = tasks.create_task(worker.watch(shutdown))
+            jobs = (
+                worker.state_changes.watch(worker.gate), worker.watch(shutdown),
+                worker.announce_checkpoints(),
+            )  # fmt: skip
+            watching = [tasks.create_task(job) for job in jobs]
             await shutdown.requested.wait()
             if worker.snapshots.is_orphaned:
                 await serving.finish_exchanges(
@@ -219,7 +266,8 @@ async def run_worker(channel: socket.socket) -> None:
                 await serving.drain(
                     worker.server, worker.gate, worker.config.drain, worker.log, shutdown
                 )
-            watching.cancel()
+            for task in watching:
+                task.cancel()
             worker.audit_log.finish()
             await audit_task
     finally:

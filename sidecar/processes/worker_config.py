@@ -18,8 +18,11 @@ from sidecar.telemetry.aggregation import Figures
 
 REPORT_MAX_BYTES = 256 * 1024
 REPORT_S = 0.1
+QUIET_REPORT_S = 0.75  # longest time between two reports of a worker without clients
+QUIET_FIGURES_MS = 5_000  # greatest age of the metrics of a worker in which nothing happens
 NEW_SNAPSHOT = b"\0"  # sent after the configuration: there is a new snapshot
 HURRY = b"\1"  # sent when the worker must not wait for running exchanges
+NEW_CHECKPOINT = b"\2"  # sent by the worker: its log has a new checkpoint
 _CHUNK_BYTES = 65_536
 
 
@@ -59,7 +62,7 @@ class WorkerConfig(msgspec.Struct, frozen=True):
 
 
 class WorkerStatus(msgspec.Struct, frozen=True):
-    """Status report that a worker writes every `REPORT_S`.
+    """Status report that a worker writes every `REPORT_S`, or less often while it is idle.
 
     Attributes:
         boot: Boot time of this report; nanoseconds.

@@ -34,8 +34,9 @@ from sidecar.telemetry.logs import Log
 PAUSE_MIN_S = 0.1
 PAUSE_MAX_S = 5.0
 STABLE_MS = 10_000  # after this lifetime, an exit does not count as a failed start
-# without a report for this long, a worker counts as down; one is due every 100 ms
+# without a report for this long, a worker counts as down; one is due every 100 to 750 ms
 REPORT_MAX_AGE_MS = 2_000
+_CHUNK_BYTES = 4096
 
 # Folder of the package that runs here, so that a worker never imports one from the working
 # directory.
@@ -55,6 +56,7 @@ class WorkerSupervisor:
         index: Number of the worker, from 0.
         make_config: Returns the worker's configuration: `make_config(index, reports descriptor)`.
         log: Gets a line when the worker starts or ends.
+        on_checkpoint: Called when the log of the worker may have a new checkpoint.
     """
 
     def __init__(
@@ -62,8 +64,10 @@ class WorkerSupervisor:
         index: int,
         make_config: Callable[[int, int], WorkerConfig],
         log: Log,
+        on_checkpoint: Callable[[], None] = lambda: None,
     ) -> None:
         self.index = index
+        self._on_checkpoint = on_checkpoint
         self.restarts = 0
         self._make_config = make_config
         self._log = log
@@ -115,6 +119,7 @@ class WorkerSupervisor:
             worker_config.send(ours, config)
             ours.setblocking(False)  # noqa: FBT003 (its one argument)
             self._channel = ours
+            asyncio.get_running_loop().add_reader(ours.fileno(), self._on_message, ours)
             self._process = await asyncio.create_subprocess_exec(
                 *_interpreter(), _CODE, _ROOT, str(theirs.fileno()),
                 stdin=subprocess.DEVNULL, pass_fds=descriptors,
@@ -128,9 +133,21 @@ class WorkerSupervisor:
             if self._process is not None and self._process.returncode is None:
                 self._signal(self._process.kill)  # cancelled, because this process is ending
             self._on_exit()
+            asyncio.get_running_loop().remove_reader(ours.fileno())
             ours.close()
             theirs.close()
             os.close(reports)
+
+    def _on_message(self, channel: socket.socket) -> None:
+        try:
+            message = channel.recv(_CHUNK_BYTES)
+        except BlockingIOError:
+            return
+        except OSError:
+            message = b""
+        if not message:
+            asyncio.get_running_loop().remove_reader(channel.fileno())
+        self._on_checkpoint()  # also at its end, because it may have died before its message
 
     def _on_exit(self) -> None:
         status = self.read_status()

@@ -8,7 +8,7 @@
 * The metrics count each evicted and each refused connection.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from enum import Enum
 from heapq import nsmallest
 from typing import Generic, Protocol, TypeVar
@@ -46,11 +46,13 @@ class Connections(Generic[C]):
 
     Args:
         max_connections: How many connections are served at the same time.
+        on_first: Called when a connection arrives while none is open.
     """
 
-    __slots__ = ("_denied", "_max_connections", "_open")
+    __slots__ = ("_denied", "_max_connections", "_on_first", "_open")
 
-    def __init__(self, max_connections: int) -> None:
+    def __init__(self, max_connections: int, on_first: Callable[[], None] | None = None) -> None:
+        self._on_first = on_first
         self._max_connections = max_connections
         self._open: set[C] = set()
         self._denied: set[C] = set()
@@ -64,6 +66,8 @@ class Connections(Generic[C]):
 
     def add(self, connection: C) -> Admission:
         """Add a new connection, and return how to treat it."""
+        if not self._open and self._on_first is not None:
+            self._on_first()
         admission = Admission.SERVED
         if len(self._open) - len(self._denied) >= self._max_connections and not self._make_room():
             can_reply = len(self._denied) < DENIALS_MAX

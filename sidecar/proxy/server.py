@@ -4,6 +4,7 @@
   gate, and decides. One timer runs until the lease expires and one ticks every `TICK_S` for all
   other timeouts, so no request needs a timer of its own.
 * The tick checks the lease as well, because a change of the wall clock doesn't move timers.
+* Both timers run only while a client is connected.
 """
 
 import asyncio
@@ -102,7 +103,9 @@ class Server:
         records_clients: bool = False,
     ) -> None:
         limits = settings.limits
-        self._connections: Connections[DownstreamConnection] = Connections(limits.connections)
+        self._connections: Connections[DownstreamConnection] = Connections(
+            limits.connections, self._start_timers
+        )
         self._listener = Listener(settings, socks)
         self._tick_timer: asyncio.TimerHandle | None = None
         self._expiry_timer: asyncio.TimerHandle | None = None
@@ -143,17 +146,17 @@ class Server:
             OSError: The address can't be bound.
         """
         await self._listener.start(lambda: DownstreamConnection(self._context, self._connections))
-        self._tick_timer = asyncio.get_running_loop().call_later(TICK_S, self._on_tick)
         self.gate_changed(self._context.gate.snapshot)
         where = self.address
         return (where.host, where.port) if isinstance(where, Address) else (str(where.path), 0)
 
     def gate_changed(self, snapshot: Snapshot) -> None:
         """Recheck all running exchanges, because the gate has a new snapshot."""
-        if self._tick_timer is None:
-            return  # not started
         if snapshot.routes is not self._last_snapshot.routes:
             self._pool.clear()
+        if self._tick_timer is None:  # there is no connection
+            self._last_snapshot = snapshot
+            return
         self._recheck_exchanges(snapshot)
         self._last_snapshot = snapshot
         self._schedule_expiry(snapshot)
@@ -194,9 +197,7 @@ class Server:
         for connection in tuple(self._connections):
             connection.stop(now)
         await self._wait_delivered()
-        for handle in (self._tick_timer, self._expiry_timer):
-            if handle is not None:
-                handle.cancel()
+        self._stop_timers()
         for connection in tuple(self._connections):
             connection.abort()
         await self._pool.close()
@@ -209,6 +210,17 @@ class Server:
             if not any(connection.is_ending for connection in self._connections):
                 return
             await asyncio.sleep(WAIT_STEP_S)
+
+    def _start_timers(self) -> None:
+        if self._tick_timer is None:
+            self._tick_timer = asyncio.get_running_loop().call_later(TICK_S, self._on_tick)
+            self._schedule_expiry(self._context.gate.snapshot)
+
+    def _stop_timers(self) -> None:
+        for handle in (self._tick_timer, self._expiry_timer):
+            if handle is not None:
+                handle.cancel()
+        self._tick_timer = self._expiry_timer = None
 
     def _recheck_exchanges(self, snapshot: Snapshot) -> None:
         now = self._context.clock()
@@ -238,6 +250,10 @@ class Server:
         self._schedule_expiry(snapshot)
 
     def _on_tick(self) -> None:
+        if not len(self._connections):
+            self._pool.idle.clear()
+            self._stop_timers()
+            return
         self._tick_timer = asyncio.get_running_loop().call_later(TICK_S, self._on_tick)
         self._recheck_exchanges(self._context.gate.snapshot)
         now = self._context.clock()

@@ -3,7 +3,7 @@
 * Most metrics are summed. Those of the follower (state, lease, peers, rounds) come from the one
   process that runs it.
 * Counters never decrease: the last values of a process that has ended still count. Events after its
-  last report, at most `REPORT_S` before the end, are missing.
+  last report, less than a second before the end, are missing.
 * Audit logs outlive their processes, so the next writer's figures for a log replace the last ones.
 """
 

@@ -20,6 +20,7 @@ from sidecar.telemetry.certificates import TlsServer
 from sidecar.telemetry.logs import Log
 
 PERIOD_S = 1.0
+QUIET_MS = 60_000  # longest time between two calculations while nothing changes
 HANDSHAKE_S = 3600.0
 HANDSHAKE_SOON_S = 60.0  # after a failure, and while a renewal is awaited
 _MS_PER_S = 1000
@@ -91,6 +92,8 @@ class ExpiryWatch:
         self._readers = [CertificateReader(server, clock) for server in servers]
         self._warnings = expiry.Warnings()
         self._starts: dict[tuple[str, int], int] = {}
+        self._warned_of: object = None
+        self._quiet = range(0)  # wall times at which no further warning is due
 
     def entries(self) -> list[Expiry]:
         """Return everything that expires, the earliest first."""
@@ -112,7 +115,13 @@ class ExpiryWatch:
     def warn(self) -> None:
         """Log the warnings that have become due."""
         now = self._clock().wall
-        for entry in self._warnings.take_due(self.entries(), now):
+        sources = (self._in_force(), [reader.entries for reader in self._readers])
+        if now in self._quiet and sources == self._warned_of:
+            return
+        entries = self.entries()
+        ends = [now + QUIET_MS, *(_quiet_until(entry, now) for entry in entries)]
+        self._warned_of, self._quiet = sources, range(now, min(ends))
+        for entry in self._warnings.take_due(entries, now):
             status = entry.status(now)
             write = self._log.error if status == "expired" else self._log.warning
             write(
@@ -136,6 +145,14 @@ class ExpiryWatch:
         finally:
             for reader in self._readers:
                 reader.stop()
+
+
+def _quiet_until(entry: Expiry, now: int) -> int:
+    """Return a time before which no further warning of an entry is due."""
+    if now < entry.warn_at:
+        return entry.warn_at
+    # All later warnings are due a whole number of hours before or after the end.
+    return now + ((entry.not_after - now) % expiry.HOUR_MS or expiry.HOUR_MS)
 
 
 def describe(entry: Expiry, now: int) -> dict[str, object]:

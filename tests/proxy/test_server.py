@@ -122,3 +122,16 @@ async def test_a_snapshot_from_before_the_start_is_used() -> None:
     async with running() as world:
         world.hold()
         assert (await world.ask(request("GET"))).status == 503
+
+
+async def test_timers_run_only_while_a_client_is_connected() -> None:
+    async with running() as world:
+        server = world.server
+        for _ in range(2):
+            assert (server._tick_timer, server._expiry_timer) == (None, None)
+            client = await world.connect()
+            await world.until(lambda: server.connections == 1)
+            assert None not in (server._tick_timer, server._expiry_timer)
+            await client.close()
+            await world.until(lambda: server.connections == 0)
+            server._on_tick()

@@ -136,3 +136,19 @@ def test_a_damaged_certificate_raises_nothing_but_value_error():
         for damaged in (der[:at], der[:at] + b"\xff" + der[at + 1 :]):
             with suppress(ValueError):
                 certificates.parse_validity(damaged)
+
+
+def test_the_list_is_calculated_again_only_for_a_new_document_or_when_a_warning_is_due():
+    end, lines, later_ms, calculations = builders.NOW + 7 * builders.DAY_MS + 5000, Lines(), 0, []
+    trust = builders.make_trust(issued_at=1, expires=2**50)
+    watch = expiry_watch.ExpiryWatch(
+        lambda: (trust, None, ()), (), lines.log, lambda: builders.now(later_ms)
+    )
+    calculate = watch.entries
+    watch.entries = lambda: calculations.append(later_ms) or calculate()
+    watch.warn()
+    trust = builders.make_trust(issued_at=1, expires=end)
+    for later_ms in (1000, 4999, 5000, 6000):  # noqa: B007, the clock reads it
+        watch.warn()
+    assert calculations == [0, 1000, 5000]
+    assert len(lines.read()) == 2

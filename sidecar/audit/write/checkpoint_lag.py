@@ -4,6 +4,7 @@ The limits come from the epoch and from the profile and policy that it names. Th
 applies.
 
 * The age of a record is an upper bound: it counts from the last check before the record was seen.
+  While no record waits, nothing is checked, and the next record counts from `PERIOD_S` before it.
   Records that an earlier process left uncovered count from when the checkpoint file was written.
 * Both holds are passing: they end when everything that was late is covered. The records that a hold
   itself writes when it starts and ends never count as late. Otherwise a log without traffic would
@@ -22,6 +23,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints
+from sidecar.audit.news import News
 from sidecar.audit.write.journal import Journal
 from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot
@@ -59,6 +61,10 @@ class RecordAges:
             marks = list(self._marks)
             pairs = zip(marks[::2], [*marks[1::2], marks[-1]], strict=False)
             self._marks = deque((older[0], newer[1]) for older, newer in pairs)
+
+    def unchanged_until(self, time: BootNs) -> None:
+        """Take over that no record has been added since the last update, up to a given time."""
+        self._updated = max(self._updated, time)
 
     def exempt(self, records: int) -> None:
         """Take over the number of records, but never count the new ones as late."""
@@ -121,8 +127,9 @@ class CheckpointLag:
         self._acked = 0
         self._read_version: tuple[object, ...] = ()
         self._placed: set[Reason] = set()
-        self._epoch_changed = asyncio.Event()
-        self._epoch = self._snapshot().epoch
+        self._news = News()  # another epoch, or a record after a rest
+        self._is_resting = False
+        self._limits_from = self._snapshot()
 
     @property
     def acked(self) -> int:
@@ -131,15 +138,21 @@ class CheckpointLag:
 
     def on_snapshot(self, snapshot: Snapshot) -> None:
         """Check at once when another epoch is in force."""
-        if snapshot.epoch is not self._epoch:
-            self._epoch = snapshot.epoch
-            self._epoch_changed.set()
+        before, self._limits_from = self._limits_from, snapshot
+        if (
+            snapshot.epoch is not before.epoch
+            or snapshot.profile is not before.profile
+            or snapshot.policy is not before.policy
+        ):
+            self._news.announce()
 
     async def run(self) -> None:
-        """Check periodically until cancelled."""
+        """Check periodically while records wait, until cancelled."""
         loop = asyncio.get_running_loop()
         reading: asyncio.Future[None] | None = None
+        self._journal.also_on_work(self._on_work)
         while True:
+            seen = self._news.count
             if reading is None and self._must_read_cosigned():
                 now, witnesses = self._clock().wall, self._snapshot().witness_policy
                 reading = loop.run_in_executor(None, self._read_cosigned, witnesses, now)
@@ -147,10 +160,23 @@ class CheckpointLag:
                 done, _ = await asyncio.wait([reading], timeout=PERIOD_S)
                 reading = None if done else reading
             self.check(self._clock())
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(PERIOD_S):
-                    await self._epoch_changed.wait()
-            self._epoch_changed.clear()
+            self._is_resting = self._is_all_covered()
+            await self._news.wait(seen, None if self._is_resting else PERIOD_S)
+
+    def _is_all_covered(self) -> bool:
+        checkpoint = self._checkpoint()
+        is_signed = checkpoint is not None and checkpoint.size == self._journal.seq
+        # The journal announces a record only if it has handed over all earlier ones.
+        is_quiet = is_signed and not self._journal.unsequenced
+        return is_quiet and not self._placed and not self._must_read_cosigned()
+
+    def _on_work(self) -> None:
+        if self._is_resting:
+            self._is_resting = False
+            before = BootNs(self._clock().boot - int(PERIOD_S * 1000 * NS_PER_MS))
+            self._signed.unchanged_until(before)
+            self._cosigned.unchanged_until(before)
+            self._news.announce()
 
     def _must_read_cosigned(self) -> bool:
         is_required = self._snapshot().audit_lag_limits.unacked_ms > 0

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from sidecar import atomic_file
 from sidecar.audit.format import segments
+from sidecar.audit.news import News
 from sidecar.audit.write import disk_usage, early_prune, holds
 from sidecar.audit.write.disk_usage import DiskUsage, Level, Space
 from sidecar.audit.write.journal import Journal
@@ -88,16 +89,28 @@ class DiskMonitor:
 
     async def run(self) -> None:
         """Measure until cancelled: periodically, for each new segment, and if the disk is full."""
-        journal = self._journal
+        journal, work = self._journal, News()
+        journal.also_on_work(work.announce)
         while True:
             segment = journal.segment_number
             await self.check()
             due_s = self._now_s() + self._period_s
             while True:
+                rest_s = due_s - self._now_s()
+                may_rest = rest_s > 0 and self._is_quiet(segment)
+                if may_rest and not await work.wait(work.count, rest_s):
+                    break
                 await asyncio.sleep(TICK_S)
                 self._record_counted_denials()
                 if self._now_s() >= due_s or journal.segment_number != segment or journal.is_full:
                     break
+
+    def _is_quiet(self, segment: int) -> bool:
+        """Return whether nothing is to be done before the journal announces its next record."""
+        journal = self._journal
+        has_work = journal.unsequenced or journal.is_full or journal.segment_number != segment
+        is_counting = self._recorder.denials.first_ms is not None
+        return not (has_work or is_counting or holds.lacks_space(self._gate.snapshot))
 
     async def check(self) -> None:
         """Do one step of pruning, then measure, and place or lift the hold."""

@@ -255,6 +255,16 @@ class Journal:
         self._offset += size
         self._deferred = b""
 
+    def also_on_work(self, callback: Callable[[], None]) -> None:
+        """Call a function whenever the present `on_work` is called."""
+        earlier = self.on_work
+
+        def both() -> None:
+            earlier()
+            callback()
+
+        self.on_work = both
+
     def _add_to_chain(self, line: bytes) -> None:
         self.seq += 1
         self.prev = _sha256(line).hexdigest()

@@ -228,7 +228,7 @@ class Pruner:
 
     async def _plan_by_age(self, boundaries: Sequence[SegmentBoundary]) -> _Plan | None:
         now_ms = self._signed_time_ms()
-        if not self._retention_ms or now_ms is None:
+        if not self._retention_ms or now_ms is None or len(boundaries) <= KEPT_SEGMENTS:
             return None
         before_ms, signed_size = now_ms - self._retention_ms, self._signed_size()
         boundary = await _in_thread(

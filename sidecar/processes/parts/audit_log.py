@@ -7,11 +7,12 @@ log is never pruned.
 import asyncio
 import os
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar import __version__, atomic_file, bounded_read, clock, saved_text, signer
 from sidecar.audit.format.log_start import LogStart
+from sidecar.audit.news import News
 from sidecar.audit.sinks import cursor
 from sidecar.audit.subjects import digest
 from sidecar.audit.write import early_prune, holds, other_key
@@ -68,7 +69,8 @@ class AuditLog:
     """Everything that writes the log of one process.
 
     `origin` is the name of the log. `problems` says why the log cannot be continued, if the reason
-    code does not. `key_counters` names the digest key in reports.
+    code does not. `key_counters` names the digest key in reports. `checkpoint_news` announces each
+    new checkpoint of this log, and of the logs of workers that this process has started.
     """
 
     origin: str
@@ -80,9 +82,11 @@ class AuditLog:
     pruner: Pruner | None
     problems: tuple[str, ...]
     key_counters: Mapping[str, int]
+    checkpoint_news: News = field(default_factory=News)
 
     async def run(self) -> None:
         """Work until `finish` is called, then write the last checkpoint."""
+        self.sequencer.on_checkpoint = self.checkpoint_news.announce
         async with asyncio.TaskGroup() as tasks:
             watchers = [tasks.create_task(monitor.run()) for monitor in (self.lag, self.monitor)]
             try:

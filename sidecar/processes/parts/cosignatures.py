@@ -23,6 +23,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints
+from sidecar.audit.news import News
 from sidecar.audit.read import rollback_check
 from sidecar.audit.read.consistency_prover import ConsistencyProver
 from sidecar.audit.read.prover import PrunedError
@@ -39,6 +40,7 @@ from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
 STALL_S = 3.0
+QUIET_S = 10.0  # longest wait for the announcement of a checkpoint while all are cosigned
 PAUSE_MAX_S = 30.0
 QUERY_MAX_S = 1.0  # longest wait for witnesses before the sidecar follows the peers
 
@@ -124,13 +126,17 @@ class CosignatureCollector:
             async with asyncio.timeout(QUERY_MAX_S):
                 await asyncio.gather(*queries)
 
-    async def run(self) -> None:
-        """Collect cosignatures until cancelled; return at once if there are no witnesses."""
+    async def run(self, news: News | None = None) -> None:
+        """Collect cosignatures until cancelled; return at once if there are no witnesses.
+
+        Args:
+            news: Announces new checkpoints. Without it, the files are read in each period.
+        """
         if not self._witnesses:
             return
         async with asyncio.TaskGroup() as tasks:
             for log_state in self._logs:
-                tasks.create_task(self._choose_targets(log_state))
+                tasks.create_task(self._choose_targets(log_state, news))
                 for witness in self._witnesses:
                     tasks.create_task(self._run_witness(log_state, witness))
 
@@ -155,31 +161,35 @@ class CosignatureCollector:
                 lambda: log_state.cosigned_size >= size or self._found_rollback
             )
 
-    async def _choose_targets(self, log_state: _LogState) -> None:
+    async def _choose_targets(self, log_state: _LogState, news: News | None) -> None:
         """Choose the checkpoint to be cosigned, until a rollback is found."""
         now = asyncio.get_running_loop().time
         while not self._found_rollback:
-            target = log_state.target
+            target, seen, is_done = log_state.target, 0 if news is None else news.count, False
             if (
                 target is None
                 or log_state.cosigned_size >= target.checkpoint.size
                 or now() - target.since > STALL_S
             ):
-                await self._target_newest(log_state, now())
+                is_done = await self._target_newest(log_state, now())
             await asyncio.sleep(self._period_s)
+            if news is not None and is_done:
+                await news.wait(seen, QUIET_S)
 
-    async def _target_newest(self, log_state: _LogState, now: float) -> None:
+    async def _target_newest(self, log_state: _LogState, now: float) -> bool:
+        """Choose the newest checkpoint; return True instead if it is cosigned already."""
         try:
             raw = await asyncio.to_thread(checkpoints.read_raw, log_state.folder)
             checkpoint = None if raw is None else checkpoints.verify(raw, log_state.key)
         except (OSError, ProtocolError):
-            return  # the journal reports the error and holds the gate
+            return False  # the journal reports the error and holds the gate
         if raw is None or checkpoint is None or checkpoint.size <= log_state.cosigned_size:
-            return
+            return checkpoint is not None
         if log_state.target is None or log_state.target.checkpoint != checkpoint:
             async with log_state.condition:
                 log_state.target = _Target(raw, checkpoint, now)
                 log_state.condition.notify_all()
+        return False
 
     async def _run_witness(self, log_state: _LogState, witness: WitnessClient) -> None:
         """Have one witness cosign each target."""

@@ -5,7 +5,8 @@
   Anything else in its place is logged and written over, whatever its size.
 * At the start, the shared hash and the keys of this pod are both read, because the account may have
   changed since the last run. The account decides which of them is written, as it does for reports.
-* The written checkpoints are read back in each period. What a peer has lost is written again.
+* The written checkpoints are read back with each new one, and at least every `QUIET_PERIODS`.
+  What a peer has lost is written again.
 * If a log has fewer records than a peer remembers, or other ones, the gate is latched (EG707,
   EG706). From then on, no peer is written, because the remembered checkpoints are the evidence.
 * Files are read in a thread, so that a disk that hangs does not stop the event loop. A read error
@@ -22,6 +23,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints
+from sidecar.audit.news import News
 from sidecar.audit.read import rollback_check
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
@@ -41,6 +43,7 @@ from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
 RENEW_S = 24 * 3600  # an unchanged checkpoint is written again after this time, as its key expires
+QUIET_PERIODS, QUIET_MAX_S = 30, 30.0  # longest further wait while all peers have everything
 REPLY_BYTES = 256  # allowed for each reply that is no checkpoint
 
 
@@ -53,6 +56,7 @@ class _PeerState:
         way: Where checkpoints are written.
         compared: The ways whose checkpoints have been compared with the logs.
         is_query_due: Whether a way that the account may read has yet to be compared.
+        is_answering: Whether the last exchange succeeded. If not, the peer may be restarting.
         written: The checkpoint of each log that the peer has accepted in this way.
         replaced: The logs whose foreign value has been logged, until it is gone.
     """
@@ -61,6 +65,7 @@ class _PeerState:
     way: Way = Way.SHARED
     compared: set[Way] = field(default_factory=set)
     is_query_due: bool = True
+    is_answering: bool = True
     written: dict[NoteKey, bytes] = field(default_factory=dict)
     replaced: set[NoteKey] = field(default_factory=set)
 
@@ -119,18 +124,31 @@ class PeerCheckpoints:
         """Read all peers once, in parallel. `run` repeats this for peers that do not answer."""
         await asyncio.gather(*(self._query_peer(peer) for peer in self._peers))
 
-    async def run(self) -> None:
-        """Write new checkpoints until cancelled."""
-        periods = 0
+    async def run(self, news: News | None = None) -> None:
+        """Write new checkpoints until cancelled.
+
+        Args:
+            news: Announces new checkpoints. Without it, the files are read in each period.
+        """
+        now = asyncio.get_running_loop().time
+        renewed = now()
         while not self._found_rollback:
+            seen = 0 if news is None else news.count
             newest = await asyncio.to_thread(self._read_newest)
             await asyncio.gather(*(self._update_peer(peer, newest) for peer in self._peers))
             await asyncio.sleep(self._period_s)
-            periods += 1
-            if periods * self._period_s >= RENEW_S:
-                periods = 0
+            if news is not None and self._is_delivered(newest):
+                await news.wait(seen, min(QUIET_PERIODS * self._period_s, QUIET_MAX_S))
+            if now() - renewed >= RENEW_S:
+                renewed = now()
                 for state in self._states.values():
                     state.written.clear()
+
+    def _is_delivered(self, newest: Mapping[NoteKey, bytes]) -> bool:
+        return len(newest) == len(self._logs) and all(
+            state.is_writable and state.is_answering and state.written == newest
+            for state in self._states.values()
+        )
 
     async def finish(self) -> None:
         """Write the last checkpoints when the sidecar ends."""
@@ -241,6 +259,7 @@ class PeerCheckpoints:
         reads = [self._read_command(state, state.way, key) for key in newest]
         writes = [self._write_command(state, key, raw) for key, raw in due.items()]
         replies = await self._exchange(peer, [*reads, *writes]) if newest else None
+        state.is_answering = replies is not None
         if replies is None:
             return False
         for key, reply in zip(newest, replies, strict=False):

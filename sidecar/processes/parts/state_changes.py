@@ -1,7 +1,7 @@
 """Records each change in the state of the gate.
 
-A lease expires without an event, so the state is also checked periodically. Nothing is decided
-here: the gate compares the deadlines with its clocks for each request.
+A lease expires without an event, so a timer checks the state while no new snapshot arrives. Nothing
+is decided here: the gate compares the deadlines with its clocks for each request.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from sidecar.core.follower.events import (
     RoundEnded,
     TrustAdopted,
 )
-from sidecar.core.instant import Now
+from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.log import record
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
@@ -37,6 +37,7 @@ from sidecar.telemetry.observer import Observer
 ENVELOPE_MAX_BYTES = 40_000
 DETAIL_MAX_BYTES = record.MAX_BYTES - 1024  # leaves room for the other fields of the record
 PERIOD_S = 0.1  # how soon an expired lease appears in logs and records if there are no requests
+CLOSED_PERIOD_S = 1.0  # without a lease, only the cause can change as time passes
 
 
 class StateChangeWatcher:
@@ -61,6 +62,9 @@ class StateChangeWatcher:
         self._last_state = ("starting", Reason.STARTING.code)
         self._last_epoch = self._last_beat = ""
         self._known_orders: frozenset[str] = frozenset()
+        self._gate: Gate | None = None  # while `watch` runs
+        self._timer: asyncio.TimerHandle | None = None
+        self._failure: asyncio.Future[None] | None = None
 
     def check_snapshot(self, snapshot: Snapshot) -> None:
         """Compare a snapshot with the last state, and record the changes.
@@ -68,6 +72,8 @@ class StateChangeWatcher:
         The same snapshot can have another meaning later, because leases expire.
         """
         now = clock.now()
+        if self._gate is not None:
+            self._schedule_check(check_after_s(snapshot, now))
         self._observer.on_snapshot(snapshot, now)
         closed = closed_reason(snapshot, now)
         state = (snapshot.state(now).value, closed.code if closed is not None else "")
@@ -167,10 +173,38 @@ class StateChangeWatcher:
         self._recorder.record_state_change("lifecycle", detail, now)
 
     async def watch(self, gate: Gate) -> None:
-        """Check the current snapshot periodically, to record expired leases without a request."""
-        while True:
+        """Record expired leases even without a request, until this task is cancelled."""
+        self._gate, self._failure = gate, asyncio.get_running_loop().create_future()
+        try:
             self.check_snapshot(gate.snapshot)
-            await asyncio.sleep(PERIOD_S)
+            await self._failure
+        finally:
+            self._gate = None
+            if self._timer is not None:
+                self._timer.cancel()
+
+    def _schedule_check(self, delay_s: float) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._timer = asyncio.get_running_loop().call_later(delay_s, self._on_timer)
+
+    def _on_timer(self) -> None:
+        assert self._gate is not None, "the timer runs only while `watch` does"
+        try:
+            self.check_snapshot(self._gate.snapshot)
+        except Exception as error:  # noqa: BLE001, raised again by `watch`
+            if self._failure is not None and not self._failure.done():
+                self._failure.set_exception(error)
+
+
+def check_after_s(snapshot: Snapshot, now: Now) -> float:
+    """Return when to check a snapshot again if no other one arrives."""
+    lease = snapshot.lease
+    if lease is None or not lease.is_live(now):
+        return CLOSED_PERIOD_S
+    left_ms = min((lease.deadline - now.boot) // NS_PER_MS, lease.wall_deadline - now.wall)
+    # Only half of the time, because a timer follows neither a suspension nor the wall clock.
+    return max(PERIOD_S, left_ms / 1000 / 2)
 
 
 def _epoch_detail(epoch: Epoch) -> dict[str, Json]:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 INIT_PID = 1  # the process that inherits orphans
 PERIOD_S = 1.0
+QUIET_S = 3.0  # while no child has ended
 
 
 async def reap() -> None:
@@ -25,7 +26,7 @@ async def reap() -> None:
         ended = _ended_children() if _has_ended_children() else frozenset()
         _reap_children(ended & before)
         before = ended
-        await asyncio.sleep(PERIOD_S)
+        await asyncio.sleep(PERIOD_S if ended else QUIET_S)
 
 
 def _reap_children(children: frozenset[int]) -> None:

@@ -337,3 +337,27 @@ def test_a_failed_journal_does_not_end_the_check(folder: Path) -> None:
     watching.check(builders.now(10**9))
     assert gate.snapshot.holds == ()
     journal.close()
+
+
+async def test_a_covered_log_is_not_checked_and_its_next_record_counts_from_its_arrival(
+    rigs: dict[str, Rig], folder: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(checkpoint_lag, "PERIOD_S", 0.001)
+    rig = rig_of(rigs, folder, 1000, 0)
+    rig.write()
+    rig.sign()
+    rig.journal.unsequenced.clear()
+    async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(rig.lag.run())
+        await asyncio.sleep(0)
+        assert rig.lag._is_resting
+        rig.ms = 60_000
+        rig.write()
+        rig.ms = 60_900
+        while rig.lag._signed._updated < at(60_900):
+            await asyncio.sleep(0.001)
+        assert rig.gate.snapshot.holds == ()
+        rig.ms = 61_001
+        while not rig.gate.snapshot.holds:
+            await asyncio.sleep(0.001)
+        task.cancel()

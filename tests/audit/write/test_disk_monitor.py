@@ -324,3 +324,19 @@ async def test_a_warning_is_repeated_while_it_applies(tmp_path, monkeypatch):
         monkeypatch.setitem(disk_monitor.REPEAT_S, Level.LOW, 0)
         await rig.settle()
         assert [line["room"] for line in rig.events("audit_room")] == ["low", "low"]
+
+
+async def test_a_resting_monitor_measures_as_soon_as_the_log_has_a_new_segment(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(disk_monitor, "PERIOD_S", 3600)
+    monkeypatch.setattr(disk_monitor, "TICK_S", 0.001)
+    async with running(tmp_path) as rig, asyncio.timeout(10), asyncio.TaskGroup() as tasks:
+        await rig.write(lambda: rig.log.journal.seq > 1)
+        task = tasks.create_task(rig.log.monitor.run())
+        while not (before := rig.log.sequencer.space.used_bytes):
+            await asyncio.sleep(0.001)
+        await rig.write(lambda: rig.log.journal.segment_number > 0)
+        while rig.log.sequencer.space.used_bytes == before:
+            await asyncio.sleep(0.001)
+        task.cancel()

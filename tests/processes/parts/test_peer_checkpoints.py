@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from sidecar.audit.format import checkpoints
+from sidecar.audit.news import News
 from sidecar.config.sections import PeerAddress
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.lease.quorum import PeerId
@@ -16,6 +17,7 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import Reason
+from sidecar.processes.parts import peer_checkpoints
 from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
 from sidecar.signer import FileSigner
 from sidecar.sync.redis_client import Peer
@@ -286,3 +288,22 @@ async def test_a_checkpoint_that_a_peer_has_evicted_is_written_again_without_a_w
             rig, lambda: stored(valkeys, POD_RULES) == [checkpoints.read_raw(folder)] * 3
         )
     assert rig.said.getvalue() == ""
+
+
+@pytest.mark.parametrize("is_announced", [False, True])
+async def test_delivered_checkpoints_are_read_back_only_with_news_or_after_many_periods(
+    rig: Rig, folder: Path, valkeys: Three, monkeypatch: pytest.MonkeyPatch, *, is_announced: bool
+) -> None:
+    monkeypatch.setattr(peer_checkpoints, "QUIET_PERIODS", 3000 if is_announced else 5)
+    news, raw = News(), checkpoints.read_raw(folder)
+    async with asyncio.timeout(10), asyncio.TaskGroup() as tasks:
+        task = tasks.create_task(rig.heads.run(news))
+        while not news._waiting:
+            await asyncio.sleep(0.002)
+        assert [held(server) for server in valkeys] == [raw] * 3
+        valkeys[0].do("DEL", KEY)
+        if is_announced:
+            news.announce()
+        while held(valkeys[0]) != raw:
+            await asyncio.sleep(0.002)
+        task.cancel()

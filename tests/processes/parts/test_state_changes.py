@@ -1,5 +1,6 @@
 """Each change of state is recorded once, also changes that only result from time."""
 
+import asyncio
 from dataclasses import replace
 from typing import Any
 
@@ -7,6 +8,7 @@ import msgspec
 
 from sidecar import clock
 from sidecar.core import canonical, envelope
+from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.follower.events import (
     Conflict,
@@ -22,7 +24,11 @@ from sidecar.core.objects.epoch import MAX_BYTES
 from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.reason import Reason
 from sidecar.core.rules import audit_policy, policy
-from sidecar.processes.parts.state_changes import ENVELOPE_MAX_BYTES, StateChangeWatcher
+from sidecar.processes.parts.state_changes import (
+    ENVELOPE_MAX_BYTES,
+    StateChangeWatcher,
+    check_after_s,
+)
 from tests import builders
 
 
@@ -233,3 +239,22 @@ def test_a_transition_names_the_cause_of_an_expired_lease() -> None:
     transitions, recorder, _ = made()
     transitions.check_snapshot(replace(running(-1), cause=Reason.POLICY_INVALID))
     assert recorder.written[-1][1]["cause"] == "EG203"
+
+
+async def test_a_lease_that_expires_without_a_request_or_a_snapshot_is_recorded() -> None:
+    transitions, recorder, _ = made()
+    gate = Gate(transitions.check_snapshot)
+    gate.publish(running(60_000))
+    watching = asyncio.create_task(transitions.watch(gate))
+    await asyncio.sleep(0)
+    gate.publish(running(50))
+    async with asyncio.timeout(10):
+        while recorder.written[-1][1]["to"] != "contained":
+            await asyncio.sleep(0.005)
+    watching.cancel()
+
+
+def test_a_lease_is_checked_more_often_as_its_end_comes_closer() -> None:
+    delays = [check_after_s(running(left_ms), clock.now()) for left_ms in (60_000, 150, -1)]
+    assert 20 < delays[0] <= 30
+    assert delays[1:] in ([0.1, 1], [1, 1])
