@@ -10,6 +10,7 @@ import pytest
 
 from sidecar.processes.reporting import status_server
 from sidecar.processes.reporting.status_server import StatusServer
+from sidecar.proxy.http1 import answering_connection
 from sidecar.telemetry.series import INVALID_REQUESTS
 from sidecar.telemetry.status_port import Response
 
@@ -91,6 +92,16 @@ async def test_a_request_in_a_body_is_not_answered(port):
     head = b"POST /livez HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % len(LIVEZ)
     assert (await port.last_response(head + LIVEZ)).startswith(b"HTTP/1.1 405 ")
     assert port.answered == []
+
+
+async def test_a_client_that_never_closes_after_its_last_answer_is_dropped(port, monkeypatch):
+    monkeypatch.setattr(answering_connection, "LINGER_S", 0.01)
+    lost = asyncio.Event()
+    monkeypatch.setattr(
+        answering_connection.AnsweringConnection, "connection_lost", lambda *_: lost.set()
+    )
+    await port.last_response(b"GET /livez HTTP/1.0\r\n\r\n")
+    await asyncio.wait_for(lost.wait(), LIMIT_S)
 
 
 async def test_a_health_check_with_http_1_0_needs_no_host_and_is_closed(port):
