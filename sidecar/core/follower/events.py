@@ -17,36 +17,15 @@ puts them on a queue of its own.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from sidecar.core.decision.snapshot import Hold, Snapshot
+from sidecar.core.decision.snapshot import Snapshot
+from sidecar.core.follower.delivery.local_status import LocalStatus as LocalStatus  # noqa: PLC0414
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.lease.authority_watch import BeatsRead
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects.report import AuditHead
 from sidecar.core.reason import Reason
 
 WriteCommand = tuple[str | bytes, ...]  # a command such as HSET or PSETEX, and its arguments
 Writes = tuple[WriteCommand, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class LocalStatus:
-    """What the reports of this sidecar contain about its other parts.
-
-    Attributes:
-        counters: Name -> count since the start of the process, or a current figure.
-        audit: Latest checkpoint of the audit log, or None.
-        holds: Holds that other parts or workers have placed. Reports show them; they don't prevent
-            a lease, so that the gate opens as soon as they are lifted.
-    """
-
-    counters: Mapping[str, int] = field(default_factory=dict)
-    audit: AuditHead | None = None
-    holds: tuple[Hold, ...] = ()
-
-    @property
-    def is_draining(self) -> bool:
-        """Whether the sidecar shuts down and no longer accepts requests."""
-        return any(hold.reason is Reason.DRAINING for hold in self.holds)
 
 
 NO_STATUS = LocalStatus()
