@@ -184,7 +184,7 @@ async def run_control_plane(
 
 async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
     """Connect to the peers, open the ports, and run all parts."""
-    parts, config = plane.parts, plane.parts.config
+    parts, config, news = plane.parts, plane.parts.config, plane.parts.audit_log.checkpoint_news
     shutdown = finish_start(parts.log)
     peers = open_peers(config.sync.peers, config.sync.timeout_ms)
     for peer in peers.values():
@@ -222,14 +222,14 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         writing = tasks.create_task(parts.audit_log.run())
         jobs = (
             plane.state_changes.watch(parts.gate), plane.integrity.run(driver),
-            follower.follow(driver, remote_checkpoints), follower.check_servers(peers, parts.log),
-            expiries.run(), trust_file.run(lambda: in_force()[0]),
+            follower.follow(driver, remote_checkpoints, news), expiries.run(),
+            follower.check_servers(peers, parts.log), trust_file.run(lambda: in_force()[0]),
         )  # fmt: skip
         while_serving = [tasks.create_task(job) for job in jobs]
         if driver is None:
             known = config, parts.trust, peers, parts.identity, plane.local_status
             while_serving.append(tasks.create_task(follower.report_without_follower(*known)))
-        shipping = tasks.create_task(plane.sinks.run())
+        shipping = tasks.create_task(plane.sinks.run(news))
         await plane.data_plane.serve(shutdown)
         for task in while_serving:
             task.cancel()

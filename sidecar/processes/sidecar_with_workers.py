@@ -123,8 +123,10 @@ class WorkerPool:
         self._is_ending = False
         keys = parent_keys.load_parent_keys(config.parent_key_file)
         self._parent_keys = tuple(key.hex() for key in keys)
+        on_checkpoint = parts.audit_log.checkpoint_news.announce
         self._workers = tuple(
-            WorkerSupervisor(index, self._worker_config, parts.log) for index in range(count)
+            WorkerSupervisor(index, self._worker_config, parts.log, on_checkpoint)
+            for index in range(count)
         )
         self.log_folders = {
             self._log_origin(index): worker_config.log_folder(config, index)

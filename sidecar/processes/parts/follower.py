@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sidecar import __version__, clock, signer
+from sidecar.audit.news import News
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
@@ -57,9 +58,9 @@ class RemoteCheckpoints:
         """Ask all of them what they remember."""
         await asyncio.gather(self.checkpoints.query_peers(), self.collector.query_witnesses())
 
-    async def run(self) -> None:
-        """Send them new checkpoints until cancelled."""
-        await asyncio.gather(self.checkpoints.run(), self.collector.run())
+    async def run(self, news: News | None = None) -> None:
+        """Send them the checkpoints that `news` announces, until cancelled."""
+        await asyncio.gather(self.checkpoints.run(news), self.collector.run(news))
 
     async def finish(self) -> None:
         """Send them the last checkpoints."""
@@ -154,13 +155,15 @@ def open_remote_checkpoints(
     return RemoteCheckpoints(checkpoints, collector, session)
 
 
-async def follow(driver: FollowerDriver | None, remote_checkpoints: RemoteCheckpoints) -> None:
+async def follow(
+    driver: FollowerDriver | None, remote_checkpoints: RemoteCheckpoints, news: News | None = None
+) -> None:
     """Ask what others remember of the logs, then follow the peers and send out new checkpoints."""
     if driver is not None:
         driver.publish_snapshot()
     await remote_checkpoints.query()
     async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(remote_checkpoints.run())
+        tasks.create_task(remote_checkpoints.run(news))
         if driver is not None:
             tasks.create_task(driver.run())
 

@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from sidecar import clock
+from sidecar.audit.news import News
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.exporter import Exporter, Thread
 from sidecar.audit.sinks.shipper import SENDING, LogShipper
@@ -40,6 +41,7 @@ HOLD_OWNER = "sinks"  # the journal places its own hold for the same reason
 BEHIND: Final = Hold(Reason.AUDIT_BACKPRESSURE, HoldKind.PASSING)
 READ_PERIOD_MAX_S = 0.25
 CHECK_PERIOD_S = 0.1
+QUIET_S = 5.0  # longest wait for the announcement of a checkpoint
 FINISH_S = 2.0  # longest wait for the last records when the sidecar ends
 FINISH_LOG_STORE_S = 10.0  # a log store may have the only copy after the pod has gone
 
@@ -71,6 +73,8 @@ class Sinks:
         self._log = log
         self._read_period_s = read_period_s
         self._read_thread = in_thread("looks")
+        self._reads = News()  # announces that the checkpoints are being read
+        self._is_reading = False
         self._open_shippers()
         self.update_hold()
 
@@ -84,21 +88,31 @@ class Sinks:
             for pump in sink.shippers:
                 pump.open()
 
-    async def run(self) -> None:
-        """Ship records and check the lag until cancelled."""
+    async def run(self, news: News | None = None) -> None:
+        """Ship records and check the lag until cancelled.
+
+        Args:
+            news: Announces new checkpoints. Without it, the files are read in each period.
+        """
         if not self.sinks:
             return
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self._read_periodically())
+            tasks.create_task(self._read_periodically(news))
             tasks.create_task(self._check_periodically())
             for sink in self.sinks:
                 for pump in sink.shippers:
                     tasks.create_task(pump.run())
 
-    async def _read_periodically(self) -> None:
+    async def _read_periodically(self, news: News | None) -> None:
         while True:
+            seen = 0 if news is None else news.count
+            self._is_reading = True
+            self._reads.announce()
             await self._read_signed_sizes()
+            self._is_reading = any(sealed.problem for sealed in self._signed_sizes)
             await asyncio.sleep(self._read_period_s)
+            if news is not None and not self._is_reading:
+                await news.wait(seen, QUIET_S)
 
     async def _read_signed_sizes(self) -> None:
         for sealed in self._signed_sizes:
@@ -116,7 +130,13 @@ class Sinks:
     async def _check_periodically(self) -> None:
         while True:
             self.update_hold()
+            if not self._can_lag_change():
+                await self._reads.wait(self._reads.count)
             await asyncio.sleep(CHECK_PERIOD_S)
+
+    def _can_lag_change(self) -> bool:
+        is_sending = any(pump.unsent for sink in self.sinks for pump in sink.shippers)
+        return is_sending or self._is_reading or any(sink.behind for sink in self.sinks)
 
     def update_hold(self) -> None:
         """Hold the gate while any required sink is behind."""
