@@ -113,8 +113,9 @@ class ClockCheck:
             if member.report.sha256 != self._first_reports[member.key_id]:
                 body = member.report.body
                 age_ms = now.wall - member.age_ms(now.boot) - body.sent_at
-                # A report may have waited on the peers for one interval.
-                offset_ms = _nearest_to_zero(age_ms - self._interval_ms, age_ms)
+                # A report may have waited on the peers for one interval, or for its turn.
+                waited_ms = max(self._interval_ms, member.waited_ms)
+                offset_ms = _nearest_to_zero(age_ms - waited_ms, age_ms)
                 service = body.service if member.has_account else None
                 services.setdefault(service, []).append(offset_ms)
         return list(services.values())

@@ -3,7 +3,7 @@
 from sidecar.core import canonical
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.beat import Beat
-from sidecar.core.peers import redis_keys
+from sidecar.core.peers import name_proof, redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.signer import sign
 from tests import builders
@@ -25,6 +25,8 @@ class Pod:
     def write(self, peers=PEERS, **changes) -> "Pod":
         self.seq += 1
         fields = {"service": self.service, "instance": self.name, "seq": self.seq, **changes}
+        proofs = {name_proof.counter_name(peer, self.keys(peer)): 1 for peer in PEERS}
+        fields.setdefault("counters", {"pod-key-peers": len(PEERS), **proofs})
         body = builders.report_body(self.number, nonce=b"%d-%d" % (self.number, self.seq), **fields)
         payload = canonical.dump(body)
         self.raw, self.sha256 = (

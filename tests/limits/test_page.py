@@ -63,7 +63,9 @@ COUNTS = {
         overlap.COVER_STEPS_PER_CHARACTER
     ),
     "instances of a domain": fleet.INSTANCES_MAX,
-    "new reports that an authority verifies for one beat": fleet.NEW_MAX,
+    "instances of a domain that use the shared account": fleet.HASH_INSTANCES_MAX,
+    "new reports in the hash that an authority verifies for one beat": fleet.NEW_MAX,
+    "new reports of pods that an authority verifies for one beat": fleet.POD_SHARES * fleet.NEW_MAX,
     "new reports of one peer that a command verifies in one read": command_reads.VERIFIED_MAX,
     "batches of one search in one read": fleet_reader.BATCHES_MAX,
     "fields of a crowded hash `reports` in one read": hash_reads.SAMPLE_FIELDS,

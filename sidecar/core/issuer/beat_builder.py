@@ -12,7 +12,7 @@ from sidecar.core.issuer.events import Condition, WriteCommand
 from sidecar.core.issuer.state import SEQ_MAX, IssuerState
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log.merkle import EMPTY_ROOT
-from sidecar.core.objects import beat
+from sidecar.core.objects import beat, short_beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import LogHead, Mark, Role, Trust, TrustRef
 from sidecar.core.peers import redis_keys
@@ -83,13 +83,31 @@ def build_beat(
     )
 
 
-def beat_commands(body: beat.BeatBody, envelope: bytes) -> tuple[WriteCommand, ...]:
-    """Return the commands that write a signed beat to a peer and tell the sidecars."""
-    return (
+def beat_commands(
+    body: beat.BeatBody, envelope: bytes, held: beat.Beat | None
+) -> tuple[WriteCommand, ...]:
+    """Return the commands that write a signed beat to a peer.
+
+    A hint costs the peer time for each sidecar and starts a round in all of them. So it is sent
+    only if the beat names other orders, another epoch or another trust document.
+
+    Args:
+        body: The new beat.
+        envelope: Its envelope.
+        held: The latest beat of this authority on that peer, or None if it is not known.
+    """
+    writes = (
         ("SET", redis_keys.build_key(body.domain, body.issuer), readable.build_note(body)),
         ("SET", redis_keys.beat_key(body.domain, body.issuer), envelope),
-        ("PUBLISH", redis_keys.push_channel(body.domain), b""),
+        ("SET", redis_keys.short_beat_key(body.domain, body.issuer), short_beat.encode(envelope)),
     )
+    if held is not None and _named(held.body) == _named(body):
+        return writes
+    return (*writes, ("PUBLISH", redis_keys.push_channel(body.domain), b""))
+
+
+def _named(body: beat.BeatBody) -> tuple[TrustRef, Mark, Mark]:
+    return body.trust, body.epoch, body.halts
 
 
 def refusal_conditions(

@@ -2,45 +2,50 @@
 
 Rules:
 
-* A report is verified with the key that it contains, identical bytes only once. For each peer, only
-  a limited number of new reports is verified for one beat, valid or not, so that no peer can delay
-  it. The next beats continue with the others.
+* For each peer, only a limited number of new reports is verified for one beat, valid or not, so
+  that no peer can delay it. The next beats continue with the others.
 * The newest report of each key counts. Reports of one process are ordered by their numbers, those
   of different processes by their dates. A later process with an earlier date counts once the
   previous one is silent. An older report that is served again replaces nothing.
 * The age of a report is measured on the boot clock of the authority from when it first saw the
   report. The date in the report is not used for that, because the sidecar's clock may be wrong.
+* A pod with an account is alive while its nonce entry changes and its report is recent. If it is
+  dropped while its report is recent, a new entry brings it back.
 * Dropped reports are remembered for some time, so that an old copy on a peer does not return them.
 * A shorter audit log, or another one of the same length, is reported as a condition: see
   `compare_logs`.
 * An instance that brings new reports through the hash of any peer keeps the leaf of its report,
   which every sidecar can check. Otherwise a peer could copy the report of an old sidecar to the key
-  of a pod, and the sidecar would get no proof.
+  of a pod, and the sidecar would get no proof. This does not apply to a report which says that its
+  sidecar writes only the keys of its pod. Otherwise a copy in the hash would hide its nonces.
 """
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from operator import attrgetter
 
 from sidecar.core import canonical
+from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.instances.fleet_tree import FleetTree, TreeBuilder
-from sidecar.core.issuer.instances.member import Member, compare_logs, is_newer
+from sidecar.core.issuer.instances.member import Life, Member, compare_logs, is_newer
 from sidecar.core.issuer.instances.places import Places
 from sidecar.core.issuer.instances.turns import rotated
+from sidecar.core.issuer.instances.verifier import Verifier, hint_of
 from sidecar.core.objects import report
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.report import Report
 from sidecar.core.objects.trust import TrustRef
-from sidecar.core.reason import ProtocolError, Reason
 
 __all__ = ["FleetTree", "Member", "is_newer"]
 
-INSTANCES_MAX = 4096  # sidecars of one domain; more need a larger `NEW_MAX` or fewer reports
-NEW_MAX = 1536  # new reports verified for each beat, shared equally by the peers: 0.3 s of work
-JUNK_BYTES = 4096  # junk that is refused before its signature counts as one report per this size
+INSTANCES_MAX = 32_768  # sidecars of one domain
+HASH_INSTANCES_MAX = 4096  # of them in the hash: each needs a new report and a proof for each beat
+NEW_MAX = 1536  # new reports in the hash verified for each beat, shared by the peers: 0.3 s of work
+POD_SHARES = 8  # times as many reports of pods, most of which are verified between beats
 KEEP_TTLS = 5  # a sidecar is dropped after this many lifetimes of a beat without anything new
 KEEP_MIN_MS = 10_000  # but not before this time
 GONE_KEEPS = 10  # and remembered for this many times as long, which outlasts its report on a peer
@@ -83,7 +88,8 @@ class Fleet:
         instances_max: Number of instances that it holds, if not `INSTANCES_MAX`.
 
     Attributes:
-        verified: Number of reports verified since the start.
+        verifier: Verifies the reports.
+        forgotten: The instances whose names on the peers the latest update has made useless.
         silent_ns: Time without anything new after which a sidecar counts as silent.
         delay_ms: How long a new report can be on the peers before an update adds it.
         last_read: The latest update, or None.
@@ -96,25 +102,24 @@ class Fleet:
         new_max: int | None = None,
         instances_max: int | None = None,
     ) -> None:
-        self._domain = domain
         self.keep_ms = keep_ms
         self._keep_ns = keep_ms * NS_PER_MS
         self.silent_ns = self._keep_ns // KEEP_TTLS
         self._members: dict[KeyId, Member] = {}
+        self._paused: dict[KeyId, Member] = {}  # dropped, but a new nonce entry brings them back
         self._gone: dict[KeyId, Member] = {}
-        self._seen: dict[str, Report | None] = {}  # what was read last time, by its digest
-        self._early: dict[str, tuple[Report | None, float]] = {}  # see `verify_early`
+        self._sorted: list[Member] | None = None
+        self.verifier = Verifier(domain)
+        self.forgotten: list[KeyId] = []
         self._instances_max = instances_max
         self._places, self._trees = Places(), TreeBuilder()
         self._hashed: dict[KeyId, tuple[Report, BootNs]] = {}  # the newest report in any hash
-        self._nonces: Mapping[KeyId, tuple[bytes, BootNs]] = {}
-        self._with_nonce_leaf: dict[KeyId, bytes] = {}
         self._unlisted: dict[str, None] = {}  # names whose reports can be removed from the peers
         self._turn = 0
         self._new_max = new_max
         self._updated_at: BootNs | None = None
         self._refused: dict[str, None] = {}  # names that the full fleet could not take
-        self.verified = self.delay_ms = 0
+        self.delay_ms = 0
         self.last_read: FleetRead | None = None
 
     def __contains__(self, key_id: KeyId) -> bool:
@@ -122,6 +127,22 @@ class Fleet:
 
     def __getitem__(self, key_id: KeyId) -> Member:
         return self._members[key_id]
+
+    def find(self, key_id: KeyId) -> Member | None:
+        """Return an instance whose nonce entries count, also if it has been dropped lately."""
+        return self._members.get(key_id) or self._paused.get(key_id)
+
+    def has_ended(self, opened: Report) -> bool:
+        """Return whether the instance of a report is gone, and the report can't bring it back."""
+        last = self._gone.get(opened.key_id)
+        if last is None or last.report.body.boot_id != opened.body.boot_id:
+            return False
+        return not is_newer(opened.body, last.report.body)
+
+    @property
+    def verified(self) -> int:
+        """The number of reports verified since the start."""
+        return self.verifier.count
 
     @property
     def instances_max(self) -> int:
@@ -143,12 +164,18 @@ class Fleet:
         """The services with instances that are left out, or an empty string."""
         services = _first_of(list(self.surplus))
         limit = f"the limit of {self.instances_max} instances is reached"
+        if len(self._members) < self.instances_max and self._places.in_hash >= HASH_INSTANCES_MAX:
+            limit = (
+                f"the limit of {HASH_INSTANCES_MAX} instances with the shared account is reached"
+            )
         return f"{limit}; the newest instances of {services} are left out" if services else ""
 
     @property
     def members(self) -> list[Member]:
         """All instances that reported lately, sorted by name, even if beats don't cover them."""
-        return sorted(self._members.values(), key=lambda member: member.name)
+        if self._sorted is None:
+            self._sorted = sorted(self._members.values(), key=attrgetter("name"))
+        return list(self._sorted)
 
     def share(self, peers: int) -> int:
         """Return the number of new reports that one update verifies for each of so many peers."""
@@ -161,14 +188,9 @@ class Fleet:
         self._turn += self.share(len(offers))
         self.take(offers, now, len(offers))
 
-    def verify_early(self, raw: bytes) -> None:
-        """Verify a report now, so that the next `take` does not have to.
-
-        The caller can then look at the clock between reports. It has to keep to the share.
-        """
-        key = canonical.digest(raw)
-        if key not in self._seen and key not in self._early:
-            self._early[key] = self._open(raw)
+    def pod_share(self, peers: int) -> int:
+        """Return the same for the reports of pods, if the reader verifies them before `take`."""
+        return (self._new_max or POD_SHARES * NEW_MAX) // max(1, peers)
 
     def take(
         self, offers: Sequence[Sequence[Offer]], now: Now, replies: int, behind_ms: int = 0,
@@ -184,13 +206,14 @@ class Fleet:
             reads_for_all: How many reads the reader needs at present for all reports.
         """
         share = self.share(len(offers))
-        seen: dict[str, Report | None] = {}
+        self.forgotten = []
         for peer, of_peer in enumerate(offers):
-            self._merge(of_peer, peer if len(offers) > 1 else None, share, seen, now.boot)
-        self._seen, self._early = seen, {}
+            self._merge(of_peer, peer if len(offers) > 1 else None, share, now.boot)
+        self.verifier.end_update()
         self._drop(now.boot)
-        longest = max(len(self._members), *map(len, offers)) if offers else 0
-        updates = math.ceil(min(longest, 2 * self.instances_max) / max(1, share))
+        in_hash = (sum(offer.service is None for offer in of_peer) for of_peer in offers)
+        longest = max(self._places.in_hash, *in_hash) if offers else 0
+        updates = math.ceil(min(longest, 2 * HASH_INSTANCES_MAX) / max(1, share))
         updates = max(1, updates, reads_for_all)
         if self._updated_at is not None:
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
@@ -198,15 +221,6 @@ class Fleet:
         self.last_read = FleetRead(
             replies, now.wall - max(behind_ms, self.delay_ms * (updates > 1))
         )
-
-    def set_nonces(self, nonces: Mapping[KeyId, tuple[bytes, BootNs]], now: Now) -> None:
-        """Take the nonce of each instance that writes entries, and when it last wrote a new one."""
-        self._nonces = nonces
-        self._with_nonce_leaf = {
-            key_id: nonce
-            for key_id, (nonce, _) in nonces.items()
-            if key_id not in self._hashed or now.boot - self._hashed[key_id][1] > self.silent_ns
-        }
 
     def take_refused(self) -> tuple[str, ...]:
         """Return the names of new instances that the full fleet has refused since the last call."""
@@ -221,8 +235,8 @@ class Fleet:
     @property
     def shrunk_logs(self) -> str:
         """The instances whose audit log became shorter or was replaced, or an empty string."""
-        shrunk = [member for member in self.members if member.shrunk]
-        return _first_of([f"{member.name}: {member.shrunk}" for member in shrunk])
+        shrunk = [f"{one.name}: {one.shrunk}" for one in self._members.values() if one.shrunk]
+        return _first_of(sorted(shrunk))
 
     def build_tree(self, current: Epoch, under: TrustRef, orders: OrderSet) -> FleetTree:
         """Return the tree of reports for the next beat.
@@ -233,34 +247,31 @@ class Fleet:
             orders: All known orders.
         """
         self._places.roster = frozenset(current.predicate.scope.instances)
-        return self._trees.build(self.members, self._with_nonce_leaf, current, under, orders)
+        since = (self._updated_at or 0) - self.silent_ns
+        in_hash = {
+            key_id
+            for key_id, (_, seen_at) in self._hashed.items()
+            if seen_at >= since and not _writes_only_pod_keys(self._members[key_id].report)
+        }
+        return self._trees.build(self._members.values(), in_hash, current, under, orders)
 
-    def _merge(
-        self,
-        offers: Sequence[Offer],
-        peer: int | None,
-        budget: float,
-        seen: dict[str, Report | None],
-        now: BootNs,
-    ) -> None:
+    def _merge(self, offers: Sequence[Offer], peer: int | None, budget: float, now: BootNs) -> None:
         for offer in offers:
             key = canonical.digest(offer.raw)
-            is_new = key not in seen and key not in self._seen
-            if not is_new:
-                opened = seen[key] if key in seen else self._seen[key]
-            elif budget > 0 or key in self._early:
-                opened, cost = self._early.get(key) or self._open(offer.raw)
-                budget -= cost
-            else:
+            if budget <= 0 and not self.verifier.is_free(key):
                 continue
+            is_new = not self.verifier.is_repeated(key)
+            opened, cost = self.verifier.verify(key, offer.raw)
+            budget -= cost
             offer.is_checked = True
             if opened is not None and offer.service and not _is_of(opened, offer.service):
                 continue  # not remembered, because the same bytes count under their own service
-            seen[key] = offer.report = opened
+            offer.report = opened
+            self.verifier.remember(key, opened)
             if opened is None:
                 continue
             in_hash, key_id = offer.service is None, opened.key_id
-            if is_new or self._places.is_left_out(key_id):
+            if is_new or not in_hash or self._places.is_left_out(key_id):
                 self._add(opened, peer, now, in_hash=in_hash)
             if in_hash and key_id in self._members:
                 before = self._hashed.get(key_id)
@@ -271,68 +282,98 @@ class Fleet:
                 ):
                     self._hashed[key_id] = opened, now
 
-    def _open(self, raw: bytes) -> tuple[Report | None, float]:
-        """Return the verified report or None, and the part of the budget that it took."""
-        try:
-            opened = report.open_report(raw, self._domain)
-        except ProtocolError as error:
-            size = min(len(raw), report.MAX_BYTES) + JUNK_BYTES // 16
-            return None, max(error.reason is Reason.SIG_INVALID, size / JUNK_BYTES)
-        self.verified += 1
-        return opened, 1
-
     def _add(self, opened: Report, peer: int | None, now: BootNs, *, in_hash: bool) -> None:
-        previous = self._members.get(opened.key_id) or self._gone.get(opened.key_id)
-        logs = compare_logs(previous, opened.body)
-        new = Member(opened, opened.key_id, now, *logs, has_account=not in_hash)
+        key_id = opened.key_id
+        previous = self.find(key_id) or self._gone.get(key_id)
+        life = Life() if previous is None else previous.life
+        named_at = now if previous is None else max(previous.seen_at, life.named_at)
         if previous is not None and not is_newer(opened.body, previous.report.body):
             # A new process whose clock was set back counts once the previous one is silent.
             is_same_process = opened.body.boot_id == previous.report.body.boot_id
-            if (
-                is_same_process
-                or new.key_id in self._gone
-                or now - previous.seen_at <= self.silent_ns
-            ):
+            if is_same_process or key_id in self._gone or now - named_at <= self.silent_ns:
                 return
-        if new.key_id not in self._members:
-            if len(self._members) >= self.instances_max:
-                displaced = self._places.find_displaced(opened, peer, in_hash=in_hash)
-                if displaced is None:
-                    self._leave_out(opened, peer, now)
-                    return
-                self._leave_out(self._remove(displaced).report, None, now)
-            self._places.add(opened, in_hash=in_hash)
-        if previous is not None and previous.name != new.name:
-            self._unlisted[previous.name] = None
-        self._gone.pop(new.key_id, None)
-        self._unlisted.pop(new.name, None)
-        self._members[new.key_id] = new
+        waited_ms = 0 if in_hash else (now - named_at) // NS_PER_MS
+        logs = compare_logs(previous, opened.body)
+        new = Member(opened, key_id, now, *logs, not in_hash, life, waited_ms)
+        if key_id not in self._members and not self._find_place(new, peer, now):
+            return
+        if previous is not None:
+            self.verifier.release(previous.report)
+            if previous.name != new.name:
+                self._unlisted[previous.name] = None
+        if not in_hash and _writes_only_pod_keys(opened):
+            self._places.move_out_of_hash(opened)
+            self._hashed.pop(key_id, None)
+        self.verifier.hold(opened)
+        life.hint = hint_of(opened)
+        self._admit(new)
 
-    def _leave_out(self, opened: Report, peer: int | None, now: BootNs) -> None:
-        self._places.leave_out(opened, peer, now)
+    def _find_place(self, new: Member, peer: int | None, now: BootNs) -> bool:
+        in_hash = not new.has_account
+        is_hash_full = in_hash and self._places.in_hash >= HASH_INSTANCES_MAX
+        if is_hash_full or len(self._members) >= self.instances_max:
+            key_id = self._places.find_displaced(new.report, peer, in_hash=in_hash)
+            if key_id is None:
+                self._leave_out(new, peer, now)
+                self._forget(self._paused.pop(new.key_id, None))
+                return False
+            displaced = self._remove(key_id)
+            self._leave_out(displaced, None, now)
+            self._forget(displaced)
+        self._places.add(new.report, in_hash=in_hash)
+        return True
+
+    def _leave_out(self, member: Member, peer: int | None, now: BootNs) -> None:
+        self._places.leave_out(member.report, peer, now, in_hash=not member.has_account)
         if len(self._refused) < self.instances_max:
-            self._refused[opened.body.instance] = None
+            self._refused[member.name] = None
+
+    def _admit(self, member: Member) -> None:
+        self._paused.pop(member.key_id, None)
+        self._gone.pop(member.key_id, None)
+        self._unlisted.pop(member.name, None)
+        self._members[member.key_id], self._sorted = member, None
 
     def _remove(self, key_id: KeyId) -> Member:
         self._places.remove(key_id)
         self._hashed.pop(key_id, None)
+        self._sorted = None
         return self._members.pop(key_id)
 
+    def _forget(self, member: Member | None) -> None:
+        if member is not None:
+            self.verifier.release(member.report)
+            self.forgotten.append(member.key_id)
+
     def _drop(self, now: BootNs) -> None:
-        for key_id, member in tuple(self._members.items()):
-            _, nonce_at = self._nonces.get(key_id, (b"", member.seen_at))
-            has_nonces = now - nonce_at <= self._keep_ns and member.age_ms(now) <= REPORT_AGE_MAX_MS
-            if now - member.seen_at > self._keep_ns and not has_nonces:
-                self._gone[key_id] = self._remove(key_id)
-                self._unlisted[member.name] = None
-        self._unlisted |= dict.fromkeys(self._places.forget_silent(now - self._keep_ns))
-        for key_id, member in tuple(self._gone.items()):
-            if now - member.seen_at > GONE_KEEPS * self._keep_ns:
-                del self._gone[key_id]
+        since = now - self._keep_ns
+        oldest = min(since, now - REPORT_AGE_MAX_MS * NS_PER_MS)
+        for member in [
+            one
+            for one in self._members.values()
+            if one.seen_at < since and (one.life.changed_at < since or one.seen_at < oldest)
+        ]:
+            self._paused[member.key_id] = self._remove(member.key_id)
+            self._unlisted[member.name] = None
+        for member in list(self._paused.values()):
+            is_over = member.seen_at < oldest or not member.life.entry
+            if is_over or len(self._paused) > self.instances_max:
+                self._gone[member.key_id] = self._paused.pop(member.key_id)
+                self.forgotten.append(member.key_id)
+            elif member.life.changed_at >= since and self._find_place(member, None, now):
+                self._admit(member)
+        self._unlisted |= dict.fromkeys(self._places.forget_silent(since))
         for name in list(self._unlisted)[: -2 * self.instances_max]:  # if nobody takes them
             del self._unlisted[name]
-        while len(self._gone) > self.instances_max:
-            del self._gone[next(iter(self._gone))]
+        for member in list(self._gone.values()):
+            is_over = now - member.seen_at > GONE_KEEPS * self._keep_ns
+            if is_over or len(self._gone) > self.instances_max:
+                self.verifier.release(self._gone.pop(member.key_id).report)
+
+
+def _writes_only_pod_keys(opened: Report) -> bool:
+    counters = opened.body.counters
+    return "pod-key-peers" in counters and not report_counters.writes_shared_keys(counters)
 
 
 def _is_of(opened: Report, service: str) -> bool:

@@ -19,12 +19,12 @@ Rules:
 * A beat needs replies from `r` peers. One of them then holds whatever `w` peers acknowledged: the
   latest own beat, a newer epoch and every halt.
 * While another process signs with the same key, each beat ends after the repair (`standby/`).
-* Reports are read in a step of their own, so a flood of reports delays no halt and no epoch.
-* A beat is committed when `w` peers have acknowledged it. Otherwise a condition is raised, and the
-  next beat is the retry.
+* Reports are read in a step of their own and between beats, so a flood of them delays no halt.
+* A beat is committed when `w` peers have acknowledged it. Otherwise the next beat is the retry.
 """
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import assert_never
 
 from sidecar.core import canonical
@@ -95,8 +95,7 @@ class Issuer:
         self.fleet = Fleet(trust.domain, max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms))
         self.tree: FleetTree | None = None
         self._proofs = ReportProofs(trust.domain, config.key_id)
-        hash_ms, pods_ms = config.interval_ms // 8, config.interval_ms // 3
-        self.reports = FleetReader(trust.domain, self.fleet, hash_ms, pods_ms=pods_ms)
+        self.reports = FleetReader.for_beats(trust.domain, self.fleet, config.interval_ms)
         self._progress = BeatProgress()
         self._views: dict[PeerId, PeerView] = {}
         self._trust_repairs: dict[PeerId, tuple[WriteCommand, ...]] = {}
@@ -170,7 +169,7 @@ class Issuer:
         self._on_reports_read(now)
 
     def _on_reports_read(self, now: Now) -> None:
-        if not self.reports.is_reading:
+        if self._progress.phase is Phase.READING_REPORTS and not self.reports.is_reading:
             self.reports.finish(now)
             self._set_conditions(self.reports.conditions(now))
             self._read_peers(now)
@@ -353,7 +352,7 @@ class Issuer:
         assert self.tree is not None, "built with the beat"
         assert self._beat is not None, "it was signed"
         held = dict.fromkeys(self._config.peers) | {p: v.own for p, v in self._views.items()}
-        lines = beat_commands(self._beat, event.envelope)
+        lines = partial(beat_commands, self._beat, event.envelope)
         writes = self._proofs.commands_by_peer(self.tree, self._beat_sha256, held, lines)
         self._commands += self._progress.write(Phase.WRITING, writes)
         self._advance(now)
@@ -370,6 +369,7 @@ class Issuer:
 
     def _end_beat(self, now: Now) -> None:
         self._progress.phase = Phase.IDLE
+        self._commands += self.reports.go_on(now)
         if self._overdue:
             self._overdue = False
             self._start_beat(now)

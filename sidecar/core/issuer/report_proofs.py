@@ -13,7 +13,8 @@ Rules:
   be the signer, which would not notice the loss.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from itertools import chain, islice
 
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import WriteCommand
@@ -23,7 +24,8 @@ from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import redis_keys
 
-INDEX_BEATS = 4  # the whole index is written this often, in case a peer lost it unnoticed
+INDEX_BEATS = 4  # the index is written again this often, in case a peer lost it unnoticed
+FIELDS_MAX = 1024  # in one command; a larger index is written in parts of this size, in turn
 
 
 class ReportProofs:
@@ -41,10 +43,12 @@ class ReportProofs:
         self._gone: set[str] = set()
         self._index_key = redis_keys.index_key(domain, key_id)
         self._leaves_key = redis_keys.leaves_key(domain, key_id)
-        self._index: dict[str, int] = {}
+        self._index: Mapping[str, int] = {}
         self._unindexed: set[str] = set()
         self._beat_sha256: str | None = None
         self._beats = 0
+        self._whole: tuple[WriteCommand, ...] | None = None  # the commands for all of `_index`
+        self._repeated = 0  # the place from which the index is repeated next
 
     def cleanup_commands(self, unlisted: Iterable[str]) -> tuple[WriteCommand, ...]:
         """Return the commands that remove outdated proofs and reports.
@@ -87,7 +91,7 @@ class ReportProofs:
         tree: FleetTree,
         beat_sha256: str,
         held: Mapping[PeerId, Beat | None],
-        then: Sequence[WriteCommand],
+        then: Callable[[Beat | None], Sequence[WriteCommand]],
     ) -> dict[PeerId, tuple[WriteCommand, ...]]:
         """Return the commands that write the proofs, groups and index of a beat to each peer.
 
@@ -95,21 +99,37 @@ class ReportProofs:
             tree: The covered reports.
             beat_sha256: Digest of the beat, in hex.
             held: Each peer with the latest beat of this authority there, or None if not known.
-            then: The commands that write the beat.
+            then: Returns the commands that write the beat to a peer that holds this one.
         """
-        index = {one.name: at for at, one in enumerate(tree.members[: len(tree.nonces)])}
-        changes = {name: at for name, at in index.items() if self._index.get(name) != at}
-        self._unindexed = (self._unindexed | self._index.keys()) - index.keys()
-        self._beats += 1
-        previous = self._beat_sha256 if self._beats % INDEX_BEATS else None
-        self._index, self._beat_sha256 = index, beat_sha256
+        changes = self._follow_index(tree.index)
+        previous, self._beat_sha256 = self._beat_sha256, beat_sha256
         groups = {str(number): group for number, group in enumerate(tree.groups())}
         common = (*self.proof_commands(tree, beat_sha256), *_set_fields(self._leaves_key, groups))
-        whole, changed = self._index_commands(index), self._index_commands(changes)
-        return {
-            peer: (*(changed if own and own.sha256 == previous else whole), *common, *then)
-            for peer, own in held.items()
-        }
+        changed, commands = self._index_commands(changes), {}
+        for peer, own in held.items():
+            index = changed if own and own.sha256 == previous else self._whole_index()
+            commands[peer] = (*index, *common, *then(own))
+        return commands
+
+    def _follow_index(self, index: Mapping[str, int]) -> dict[str, int]:
+        """Take the index of a new beat, and return the part that all peers get."""
+        before, changes = self._index, {}
+        if index is not before:
+            changes = {name: at for name, at in index.items() if before.get(name) != at}
+            unindexed = self._unindexed | (before.keys() - index.keys())
+            self._unindexed = {name for name in unindexed if name not in index}
+            self._index, self._whole = index, None
+        self._beats += 1
+        if self._beats % INDEX_BEATS == 0:
+            start = self._repeated if self._repeated < len(index) else 0
+            self._repeated = start + FIELDS_MAX
+            changes.update(islice(index.items(), start, self._repeated))
+        return changes
+
+    def _whole_index(self) -> tuple[WriteCommand, ...]:
+        if self._whole is None:
+            self._whole = self._index_commands(self._index)
+        return self._whole
 
     def _index_commands(self, index: Mapping[str, int]) -> tuple[WriteCommand, ...]:
         fields = {name: fleet_leaves.encode_index(at) for name, at in index.items()}
@@ -117,4 +137,5 @@ class ReportProofs:
 
 
 def _set_fields(key: str, fields: Mapping[str, bytes]) -> tuple[WriteCommand, ...]:
-    return (("HSET", key, *(part for pair in fields.items() for part in pair)),) if fields else ()
+    words, size = list(chain.from_iterable(fields.items())), 2 * FIELDS_MAX
+    return tuple(("HSET", key, *words[at : at + size]) for at in range(0, len(words), size))

@@ -206,6 +206,7 @@ def test_an_empty_peer_gets_the_epoch_its_objects_and_the_head() -> None:
     world.must_beat()
     after = world.peers[PEERS[1]].strings
     dated = {BEAT, redis_keys.build_key(DOMAIN, KEY.key_id)}
+    dated.add(redis_keys.short_beat_key(DOMAIN, KEY.key_id))
     assert {key: after[key] for key in before if key not in dated} == {
         key: value for key, value in before.items() if key not in dated
     }

@@ -11,7 +11,7 @@ from sidecar.core.issuer import events
 from sidecar.core.issuer.events import BeatEnded, Condition, Sign, WritePeer
 from sidecar.core.issuer.fleet import KEEP_MIN_MS, KEEP_TTLS
 from sidecar.core.log.merkle import EMPTY_ROOT
-from sidecar.core.objects import beat, halt, report
+from sidecar.core.objects import beat, halt, report, short_beat
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import redis_keys
 from tests import builders
@@ -22,6 +22,7 @@ from tests.core.issuer_world import (
     PEERS,
     PROOFS,
     REPORTS,
+    SECOND,
     SETTING,
     TRUST,
     World,
@@ -87,7 +88,7 @@ def test_proofs_are_written_before_the_beat_in_the_same_batch() -> None:
     world.must_beat()
     batches = [c.commands for c in world.log if isinstance(c, WritePeer)][-len(PEERS) :]
     for commands in batches:
-        assert [line[0] for line in commands] == ["HSET", "SET", "SET", "PUBLISH"]
+        assert [line[0] for line in commands] == ["HSET", "SET", "SET", "SET", "PUBLISH"]
         assert commands[0][1] == PROOFS
 
 
@@ -215,3 +216,29 @@ def test_all_proofs_lead_to_the_signed_root() -> None:
     assert proof.beat == canonical.digest(signed.payload)
     report.verify_proof(proof, body.fleet.size, body.fleet.root)
     assert redis_keys.proofs_key(DOMAIN, body.issuer) == PROOFS
+
+
+def test_a_beat_is_announced_only_if_it_names_something_new() -> None:
+    world = World()
+
+    def hints() -> int:
+        start = len(world.log)
+        world.must_beat()
+        writes = [one for one in world.log[start:] if isinstance(one, WritePeer)]
+        return sum(line[0] == "PUBLISH" for one in writes for line in one.commands)
+
+    counts = [hints(), hints()]
+    world.put_order(PEERS[0], builders.order_bytes(TRUST))
+    counts += hints(), hints()
+    world.put_epoch(SECOND)
+    assert [*counts, hints(), hints()] == [3, 0] * 3
+
+
+def test_the_short_beat_on_each_peer_stands_for_the_whole_one() -> None:
+    world = World()
+    frame = short_beat.Frame(world.must_beat().body)
+    made = world.must_beat()
+    for peer in world.peers.values():
+        rebuilt = frame.rebuild(peer.strings[redis_keys.short_beat_key(DOMAIN, made.issuer)])
+        assert rebuilt is not None
+        assert rebuilt[0] == made.body

@@ -79,7 +79,7 @@ async def write_quorum(deployment: Deployment) -> str:
 
 @covers("2.1", "7.1")
 async def announced_beats(deployment: Deployment) -> str:
-    """Listen on each peer: both sidecars have subscribed, and the authority announces its beats."""
+    """Listen on each peer: both sidecars have subscribed, and a beat with news is announced."""
     channel = redis_keys.push_channel(DOMAIN)
 
     async def subscribed() -> None:
@@ -88,13 +88,24 @@ async def announced_beats(deployment: Deployment) -> str:
         expect(min(counts) >= len(deployment.gates), f"subscribers on each peer: {counts}")
 
     await settle(subscribed, deployment.limit_s)
-    for peer in deployment.peers:
-        with peer.client.pubsub() as listener:  # type: ignore[no-untyped-call]
-            listener.subscribe(channel)
-            for _ in ("confirmation", "announcement"):
+    with contextlib.ExitStack() as stack:
+        listeners: dict[str, Any] = {
+            peer.id: stack.enter_context(peer.client.pubsub())  # type: ignore[no-untyped-call]
+            for peer in deployment.peers
+        }
+
+        async def hear(missing: str) -> None:
+            for name, listener in listeners.items():
                 message = await asyncio.to_thread(listener.get_message, timeout=deployment.limit_s)
-                expect(message, f"no beat is announced on {peer.id}")
-    return "each peer announces beats to both sidecars"
+                expect(message, f"{missing} on {name}")
+
+        for listener in listeners.values():
+            listener.subscribe(channel)
+        await hear("the subscription is not confirmed")
+        # This epoch is written without a hint, so only the authority can send one.
+        async with in_force(deployment):
+            await hear("no beat is announced")
+    return "each peer announces the first beat of a new epoch to both sidecars"
 
 
 @covers("2.6", "10.2")

@@ -12,10 +12,9 @@ Rules:
   enough of them to stop the fleet.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.issuer.instances.member import Member
 from sidecar.core.log import merkle
@@ -34,6 +33,8 @@ class FleetTree:
         tree: All hashes, level by level, leaves first.
         summary: Summary of the fleet for the beat.
         nonces: The nonce of each instance that has a nonce leaf, in the order of the leaves.
+        index: The place of each instance that has a nonce leaf, by name. It is the same object
+            as in the previous tree if no place has changed.
         diverged: Number of instances with another epoch or trust document, with or without roster.
     """
 
@@ -41,6 +42,7 @@ class FleetTree:
     tree: Sequence[Sequence[bytes]]
     summary: beat.FleetSummary
     nonces: Mapping[KeyId, bytes]
+    index: Mapping[str, int]
     diverged: int
 
     def proofs(self, beat_sha256: str) -> list[tuple[str, bytes]]:
@@ -60,14 +62,23 @@ class FleetTree:
                 f'{{"beat":"{beat_sha256}","index":{index},"path":[{_path(words, index)}],'
                 f'"report":"{member.report.sha256}"}}'.encode(),
             )
-            for index, member in enumerate(self.members)
-            if index >= len(self.nonces)
+            for index, member in enumerate(self.members[len(self.nonces) :], len(self.nonces))
         ]
 
     def groups(self) -> list[bytes]:
         """Return the groups that contain nonce leaves, from group 0 on."""
-        count = fleet_leaves.group_count(len(self.nonces))
-        return [fleet_leaves.encode_group(self.tree, number) for number in range(count)]
+        # The result is that of `fleet_leaves.encode_group`, but neighbours share their paths.
+        paths = [b""]
+        for level in reversed(self.tree[fleet_leaves.GROUP_LEVELS : -1]):
+            paths = [
+                level[at ^ 1] + paths[at >> 1] if at ^ 1 < len(level) else paths[at >> 1]
+                for at in range(len(level))
+            ]
+        leaves, size = self.tree[0], fleet_leaves.GROUP_LEAVES
+        return [
+            b"".join(leaves[number * size : (number + 1) * size]) + paths[number]
+            for number in range(fleet_leaves.group_count(len(self.nonces)))
+        ]
 
 
 class TreeBuilder:
@@ -75,11 +86,13 @@ class TreeBuilder:
 
     def __init__(self) -> None:
         self._places: list[KeyId] = []
+        self._names: list[str] = []
+        self._index: Mapping[str, int] = {}
 
     def build(
         self,
-        members: Sequence[Member],
-        nonces: Mapping[KeyId, bytes],
+        members: Iterable[Member],
+        without_nonce: Collection[KeyId],
         current: Epoch,
         under: TrustRef,
         orders: OrderSet,
@@ -87,8 +100,8 @@ class TreeBuilder:
         """Return the tree for the next beat.
 
         Args:
-            members: All instances, sorted by name.
-            nonces: The nonces of the instances that get a nonce leaf.
+            members: All instances.
+            without_nonce: Those that get the leaf of their report although they write entries.
             current: The epoch that the beat names.
             under: The trust document that the beat names.
             orders: All known orders.
@@ -97,40 +110,49 @@ class TreeBuilder:
         halted = {
             order.body.scope.value for order in orders.active if order.body.scope.kind == "instance"
         }
-        covered = {
-            member.key_id: member
-            for member in members
-            if member.name not in halted
-            and (not roster or member.key_id in roster)
-            and report_counters.has_follower(member.report.body.counters)
-        }
-        self._place({key_id: None for key_id in covered if key_id in nonces})
-        first = [covered.pop(key_id) for key_id in self._places]
-        leaves = [fleet_leaves.leaf_hash(one.report.sha256, nonces[one.key_id]) for one in first]
-        leaves += [report.leaf_hash(member.report.sha256) for member in covered.values()]
-        ordered, tree = (*first, *covered.values()), merkle.levels(leaves)
+        with_nonce: dict[KeyId, Member] = {}
+        others: list[Member] = []
+        for one in members:
+            if one.name in halted or (roster and one.key_id not in roster) or not one.has_follower:
+                continue
+            if one.life.entry and one.key_id not in without_nonce:
+                with_nonce[one.key_id] = one
+            else:
+                others.append(one)
+        first = self._place(with_nonce)
+        others.sort(key=lambda one: one.name)
+        leaf_hash, start = merkle.leaf_hash, fleet_leaves.HINT_BYTES
+        nonces = [one.life.entry[start:] for one in first]
+        leaves = [leaf_hash(a.leaf_start + b) for a, b in zip(first, nonces, strict=True)]
+        leaves += [report.leaf_hash(one.report.sha256) for one in others]
+        ordered, tree = (*first, *others), merkle.levels(leaves)
         epoch = Mark(seq=current.seq, sha256=current.sha256)
-        diverged = sum(
-            one.report.body.epoch != epoch or one.report.body.trust != under for one in ordered
-        )
+        bodies = [one.report.body for one in ordered]
+        diverged = sum([body.epoch != epoch or body.trust != under for body in bodies])
         summary = beat.FleetSummary(
             root=(tree[-1][0] if ordered else merkle.EMPTY_ROOT).hex(),
             size=len(ordered),
             expected=len(roster) or len(ordered),
             diverged=diverged if roster else 0,
         )
-        used = {key_id: nonces[key_id] for key_id in self._places}
-        return FleetTree(ordered, tree, summary, used, diverged)
+        used = dict(zip(self._places, nonces, strict=True))
+        return FleetTree(ordered, tree, summary, used, self._index, diverged)
 
-    def _place(self, wanted: Collection[KeyId]) -> None:
+    def _place(self, wanted: Mapping[KeyId, Member]) -> list[Member]:
+        """Return the instances in the order of their leaves."""
         placed = set(self._places)
-        # New instances are added first, so that they are the ones that fill the gaps.
-        places = [*self._places, *(key_id for key_id in wanted if key_id not in placed)]
-        for index in reversed(range(len(self._places))):
-            if places[index] not in wanted:
-                places[index] = places[-1]
-                places.pop()
-        self._places = places
+        if wanted.keys() != placed:
+            # New instances are added first, so that they are the ones that fill the gaps.
+            places = [*self._places, *(key_id for key_id in wanted if key_id not in placed)]
+            for index in reversed(range(len(self._places))):
+                if places[index] not in wanted:
+                    places[index] = places[-1]
+                    places.pop()
+            self._places = places
+        ordered = list(map(wanted.__getitem__, self._places))
+        if (names := [one.name for one in ordered]) != self._names:
+            self._names, self._index = names, dict(zip(names, range(len(names)), strict=True))
+        return ordered
 
 
 def _path(words: Sequence[Sequence[str]], index: int) -> str:

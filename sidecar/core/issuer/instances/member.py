@@ -1,10 +1,34 @@
 """What is known of one instance, and how a new report compares with it."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs
+from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.report import AuditHead, Report, ReportBody
+
+NEVER = BootNs(-(1 << 62))
+
+
+@dataclass(slots=True)
+class Life:
+    """What the nonce entries of one instance have shown. Each read changes it.
+
+    Attributes:
+        hint: How an entry begins that names the newest verified report.
+        entry: The entry whose nonce goes into the next leaf; empty if there has been none.
+        changed_at: When an entry was last seen to change. The first one on a peer is no change,
+            because the pod may have ended long ago.
+        named_at: The same for entries that name the newest verified report.
+        read_at: When an entry was last read on any peer.
+    """
+
+    hint: bytes = b""
+    entry: bytes = b""
+    changed_at: BootNs = NEVER
+    named_at: BootNs = NEVER
+    read_at: BootNs = NEVER
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +43,11 @@ class Member:
         shrunk: How its audit log became shorter or was replaced; empty if it did not.
         has_account: Whether the report was below the prefix of its service, which proves the
             service. Reports in the hash can say any service.
+        life: Its nonce entries. All reports of an instance share this object.
+        waited_ms: How long the report of a pod can have been on the peers before `seen_at`.
+        name: Name of the instance.
+        leaf_start: The bytes of its nonce leaf before the nonce.
+        has_follower: Whether it can get a lease at all.
     """
 
     report: Report
@@ -27,11 +56,27 @@ class Member:
     log: AuditHead | None = None
     shrunk: str = ""
     has_account: bool = False
+    life: Life = field(default_factory=Life, compare=False)
+    waited_ms: int = 0
+    # Each beat needs these for each instance, so they are computed only once.
+    name: str = field(init=False)
+    leaf_start: bytes = field(init=False)
+    has_follower: bool = field(init=False)
+
+    def __post_init__(self) -> None:
+        body, digest = self.report.body, bytes.fromhex(self.report.sha256)
+        object.__setattr__(self, "name", body.instance)
+        object.__setattr__(self, "leaf_start", fleet_leaves.LEAF_PREFIX + digest)
+        object.__setattr__(self, "has_follower", report_counters.has_follower(body.counters))
 
     @property
-    def name(self) -> str:
-        """Name of the instance."""
-        return self.report.body.instance
+    def alive_at(self) -> BootNs:
+        """Boot time of the last new report or changed nonce entry."""
+        return max(self.seen_at, self.life.changed_at)
+
+    def silent_ms(self, now: BootNs) -> int:
+        """Return the milliseconds since `alive_at`."""
+        return (now - self.alive_at) // NS_PER_MS
 
     def age_ms(self, now: BootNs) -> int:
         """Return the milliseconds since this report was first seen."""

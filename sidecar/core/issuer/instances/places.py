@@ -46,6 +46,7 @@ class Places:
         self._group_of: dict[KeyId, _Group] = {}
         self._left_out: dict[KeyId, _LeftOut] = {}
         self._named_services: set[str] = set()
+        self._in_hash = 0
 
     @property
     def surplus(self) -> Mapping[str, list[str]]:
@@ -54,6 +55,11 @@ class Places:
         for one in self._left_out.values():
             services.setdefault(one.service, []).append(one.name)
         return {service: sorted(names) for service, names in sorted(services.items())}
+
+    @property
+    def in_hash(self) -> int:
+        """The number of instances that have their place because of a report in the hash."""
+        return self._in_hash
 
     def is_left_out(self, key_id: KeyId) -> bool:
         """Return whether an instance waits for a place."""
@@ -64,13 +70,21 @@ class Places:
         group = self._group_of[report.key_id] = in_hash, report.body.service
         self._groups.setdefault(group, {})[report.key_id] = None
         self._left_out.pop(report.key_id, None)
+        self._in_hash += in_hash
 
     def remove(self, key_id: KeyId) -> None:
         """Free the place of an instance."""
         group = self._group_of.pop(key_id)
+        self._in_hash -= group[0]
         del self._groups[group][key_id]
         if not self._groups[group]:
             del self._groups[group]
+
+    def move_out_of_hash(self, report: Report) -> None:
+        """Count an instance for its service, because it has changed to the account of that."""
+        if self._group_of[report.key_id][0]:
+            self.remove(report.key_id)
+            self.add(report, in_hash=False)
 
     def find_displaced(self, report: Report, peer: int | None, *, in_hash: bool) -> KeyId | None:
         """Return the instance whose place a new one takes in a full fleet, or None.
@@ -95,19 +109,23 @@ class Places:
         own = len(self._groups.get((in_hash, report.body.service), ()))
         return self._newest_unlisted(largest) if size > own + 1 else None
 
-    def leave_out(self, report: Report, peer: int | None, now: BootNs) -> None:
-        """Name an instance as left out, until it has no new report for some time."""
+    def leave_out(self, report: Report, peer: int | None, now: BootNs, *, in_hash: bool) -> None:
+        """Name an instance as left out, until it has been silent for some time.
+
+        A report in the hash stays there, so only a new one counts. The report of a pod changes
+        rarely and expires by itself, so it counts whenever it is read.
+        """
         before, service = self._left_out.get(report.key_id), report.body.service
         limit = NAMED_MAX if service in self._named_services else 2 * NAMED_MAX
         if before is None and len(self._left_out) >= limit:
             return
-        seen_at = before.seen_at if before and before.sha256 == report.sha256 else now
+        seen_at = before.seen_at if in_hash and before and before.sha256 == report.sha256 else now
         name = report.body.instance
         self._left_out[report.key_id] = _LeftOut(name, service, report.sha256, seen_at, peer)
         self._named_services.add(service)
 
     def forget_silent(self, before: int) -> list[str]:
-        """Forget the left out instances without a new report since a time; return their names."""
+        """Forget the left out instances that are silent since a time; return their names."""
         silent = [key_id for key_id, one in self._left_out.items() if one.seen_at < before]
         names = [self._left_out.pop(key_id).name for key_id in silent]
         self._named_services = {one.service for one in self._left_out.values()}

@@ -4,6 +4,7 @@
     while reader.is_reading:
         asks = reader.on_reply(the reply to one of the asks, now)
     reader.finish(now)
+    asks = reader.go_on(now)  # an authority, after its beat; the replies go to `on_reply` too
 
 Rules:
 
@@ -11,31 +12,40 @@ Rules:
   lanes of their own, so a search that is flooded or fails hides none of them.
 * When its time is over, a lane sends nothing more. A search continues in the next read. So a read
   ends within that time and one timeout of a peer.
+* An authority verifies only a few reports of pods in a read, and the others between its beats. No
+  beat waits for a batch that was sent between beats.
 * The reports of each peer are verified within a share of the fleet's budget. The hash gets every
   second place in it, and the services take the others in turn.
-* Reports and nonces reach the fleet only in `finish`. So everything in the tree of a beat was read
-  before the date of the beat was sampled.
+* Reports reach the fleet only in `finish`, and nonces only until then. So everything in the tree of
+  a beat was read before the date of the beat was sampled.
 """
 
+import math
+import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Self
 
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import PeerFailed, WriteCommand
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.events import AskPeer, Condition, Lane, PeerAnswered
 from sidecar.core.issuer.fleet import Fleet, Offer
-from sidecar.core.issuer.instances.turns import in_turn
+from sidecar.core.issuer.instances.turns import in_turn, rotated
 from sidecar.core.issuer.reading.batches import Batch, Steps
 from sidecar.core.issuer.reading.hash_reads import HashReads
 from sidecar.core.issuer.reading.head_cleanup import HeadCleanup
-from sidecar.core.issuer.reading.pod_reads import KnownPod, PodReads
+from sidecar.core.issuer.reading.nonce_reads import NonceReads
+from sidecar.core.issuer.reading.pod_reads import PodReads
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects.fleet_leaves import NONCE_BYTES
 from sidecar.core.objects.report import Report
 from sidecar.core.peers.pod_keys import PodKeys
 
 BATCHES_MAX = 512  # of one lane in one read
+SEARCH_BATCHES = 2  # of the search for pods before a beat: one page, and the first new reports
+SEARCH_PERIOD_MS = 1000  # a pass of several pages begins this often, on one peer in turn
+BURST_NAMES = 64  # while a pass finds so many new names, all peers are searched in each read
+READS_FOR_ALL_MAX = 16  # so that no flood lets a pod that has ended pass for a slow one
 FIRST_ROUND = 1 << 40  # above the numbers of an issuer's other steps
 JUNK_TOLD_MS = 60_000  # the condition lasts this long, so that it is not logged for each beat
 
@@ -47,6 +57,9 @@ class _Task:
     steps: Steps
     next_batch: Batch | None = None
     sent: int = 0
+    sent_max: int = BATCHES_MAX
+    until: int = 0  # the boot time from which it sends nothing
+    is_waiting: bool = False
 
 
 class _PeerReads:
@@ -57,12 +70,10 @@ class _PeerReads:
         self.heads = HeadCleanup(domain)
         self.offers: list[Offer] = []
         self.junk_at: BootNs | None = None
-        self.tasks = (
-            _Task(peer, Lane.KNOWN_PODS, self.pods.read_known()),
-            _Task(peer, Lane.HASH, self.hash.read_known()),
-            _Task(peer, Lane.POD_SEARCH, self.pods.read_new()),
-            _Task(peer, Lane.HASH_SEARCH, self.hash.search()),
-        )
+        self.known_pods = _Task(peer, Lane.KNOWN_PODS, _no_steps())
+        self.known_hash = _Task(peer, Lane.HASH, self.hash.read_known())
+        self.pod_search = _Task(peer, Lane.POD_SEARCH, self.pods.read_new())
+        self.hash_search = _Task(peer, Lane.HASH_SEARCH, self.hash.search())
         self.cleanup = _Task(peer, Lane.HASH_SEARCH, self.heads.run())
 
 
@@ -74,8 +85,8 @@ class FleetReader:
         fleet: Takes what was read.
         time_ms: Time after which a read sends no further batch.
         services: The services whose pods are read, or none for all. The hash is always read.
-        pods_ms: The same for the keys of pods, if it differs. It includes verifying their reports.
-        only_reports: Whether to save the work for nonces and junk, which only an authority needs.
+        only_reports: Whether the reader is that of a command. It looks for no junk, reads each
+            nonce entry on all peers, and verifies nothing before `finish`.
 
     Attributes:
         failures: Peer -> why its known instances could not be read in the last read.
@@ -85,21 +96,33 @@ class FleetReader:
 
     def __init__(
         self, domain: str, fleet: Fleet, time_ms: int, services: frozenset[str] = frozenset(),
-        *, pods_ms: int | None = None, only_reports: bool = False,
+        *, only_reports: bool = False,
     ) -> None:  # fmt: skip
         self._only_reports = only_reports
         self._domain, self._fleet, self._services = domain, fleet, services
         self._times_ms = dict.fromkeys(Lane, time_ms)
-        self._times_ms |= dict.fromkeys((Lane.KNOWN_PODS, Lane.POD_SEARCH), pods_ms or time_ms)
+        self._interval_ms = 0  # between two beats; 0 if the reader makes none
         self._peers: dict[PeerId, _PeerReads] = {}
         self._asked: dict[PeerId, _PeerReads] = {}
         self._waiting: dict[int, _Task] = {}
+        self._between_beats: dict[int, _Task] = {}  # the batches for which no read waits
+        self._nonces = NonceReads((), BootNs(0), is_behind=False, reads_all=False)
+        self._source: PeerId | None = None  # the peer whose turn it was to serve the nonces
+        self._searches = self._searched_at = 0
         self._round = FIRST_ROUND
         self._reads = 0
         self._began = BootNs(0)
         self.failures: dict[PeerId, str] = {}
         self.unread = 0
         self.is_complete = False
+
+    @classmethod
+    def for_beats(cls, domain: str, fleet: Fleet, interval_ms: int) -> Self:
+        """Return the reader of an authority that issues a beat at this interval."""
+        reader = cls(domain, fleet, interval_ms // 8)
+        reader._times_ms[Lane.KNOWN_PODS] = interval_ms // 3
+        reader._interval_ms = interval_ms
+        return reader
 
     @property
     def is_reading(self) -> bool:
@@ -113,16 +136,18 @@ class FleetReader:
 
     def keys_of(self, key_id: KeyId) -> dict[PeerId, PodKeys]:
         """Return the keys of one instance on each peer on which they are known."""
-        known = {peer: reads.pods.known.get(key_id) for peer, reads in self._peers.items()}
+        known = {peer: one.pods.known.by_instance.get(key_id) for peer, one in self._peers.items()}
         return {peer: pod.keys for peer, pod in known.items() if pod is not None}
 
     def unverified_reports(self, peer: PeerId) -> list[bytes]:
         """Return what the current read has found on a peer; no signature is checked."""
-        reads = self._asked.get(peer)
-        return [one.raw for one in (*reads.pods.offers(), *reads.hash.offers())] if reads else []
+        if (reads := self._asked.get(peer)) is None:
+            return []
+        offers = [one.raw for one in (*reads.pods.offers(), *reads.hash.offers())]
+        return [*offers, *(one.raw for one in reads.pods.named_reports())]
 
     def reports(self, peer: PeerId) -> list[Report]:
-        """Return the valid reports that the last read has found on a peer."""
+        """Return the valid reports that the last read has got from a peer."""
         offers = self._asked[peer].offers if peer in self._asked else []
         return [offer.report for offer in offers if offer.report is not None]
 
@@ -147,46 +172,77 @@ class FleetReader:
         for peer in peers:
             if peer not in self._peers:
                 pods = PodReads(
-                    self._domain, self._fleet, self._services, only_reports=self._only_reports
-                )
+                    peer, self._domain, self._fleet, self._services,
+                    only_reports=self._only_reports,
+                )  # fmt: skip
                 self._peers[peer] = _PeerReads(peer, self._domain, pods)
         self._asked = {peer: self._peers[peer] for peer in peers}
         self._began, self.failures = now.boot, {}
         self._reads += 1
         share, hashed = self._fleet.share(len(peers)), self._fleet.names_in_hash
-        asks = []
+        pod_share = self._fleet.pod_share(len(peers)) if self._interval_ms else share
         for reads in self._asked.values():
-            reads.pods.begin(share, now, may_write=may_write, only_known=only_known)
+            reads.pods.begin(pod_share, now.boot, may_write=may_write, only_known=only_known)
             reads.hash.begin(hashed, share, writes, may_write=may_write)
-            reads.tasks[0].steps, reads.tasks[0].next_batch = reads.pods.read_known(), None
             if not may_write:  # only the cleanup updates these
                 reads.heads.junk, reads.heads.is_large = 0, False
+        self._begin_nonces()
+        self._begin_searches()
+        asks = []
+        for reads in self._asked.values():
             # The cleanup shares a lane with the search, so they take turns if both have work.
             is_cleaning = may_write and (not reads.hash.is_crowded or self._reads % 2 == 0)
-            for task in (*reads.tasks[:-1], reads.cleanup if is_cleaning else reads.tasks[-1]):
-                task.sent, task.next_batch = 0, task.next_batch or next(task.steps)
-                asks += self._send(task)
+            last = reads.cleanup if is_cleaning else reads.hash_search
+            for task in (reads.known_pods, reads.known_hash, reads.pod_search, last):
+                if not task.is_waiting:
+                    is_short = self._interval_ms and task is reads.pod_search
+                    task.sent, task.sent_max = 0, SEARCH_BATCHES if is_short else BATCHES_MAX
+                    task.until = now.boot + self._times_ms[task.lane] * NS_PER_MS
+                    asks += self._start(task, self._waiting)
+        return asks
+
+    def go_on(self, now: Now) -> list[AskPeer]:
+        """Return the first batches of the work between beats: searching and verifying.
+
+        The work takes at most half of an interval, and ends before the next beat is due. If beats
+        are late, it still gets a little time, because otherwise all reports would become too old.
+        """
+        eighth_ns, asks = self._interval_ms * NS_PER_MS // 8, []
+        before_next = max(self._began + 7 * eighth_ns, now.boot + eighth_ns)
+        for task in (reads.pod_search for reads in self._asked.values()):
+            task.sent, task.sent_max = 0, BATCHES_MAX
+            task.until = min(now.boot + 4 * eighth_ns, before_next)
+            if not task.is_waiting:
+                asks += self._start(task, self._between_beats)
         return asks
 
     def awaits(self, event: PeerAnswered | PeerFailed) -> bool:
-        """Return whether an event answers a batch of the current read."""
-        return event.round in self._waiting
+        """Return whether an event answers a batch of this reader."""
+        return event.round in self._waiting or event.round in self._between_beats
 
     def on_reply(self, event: PeerAnswered | PeerFailed, now: Now) -> list[AskPeer]:
-        """Take the reply to a batch, and return the next batch of its lane if there is one."""
-        task = self._waiting.pop(event.round, None)
+        """Take the reply to a batch, and return the batches that follow from it."""
+        waiting = self._between_beats if event.round in self._between_beats else self._waiting
+        task = waiting.pop(event.round, None)
         if task is None:
             return []
-        if isinstance(event, PeerAnswered):
-            task.next_batch = task.steps.send(event.replies)
-        else:
-            task.next_batch = task.steps.send(None)
+        task.is_waiting = False
+        task.next_batch = task.steps.send(
+            event.replies if isinstance(event, PeerAnswered) else None
+        )
+        if isinstance(event, PeerFailed) and waiting is self._waiting:
             # A search that fails hides nobody who is known, unless nobody is known yet.
-            known = [other for other in self._peers[task.peer].tasks[:2] if other.sent]
-            if not known or task.lane in (Lane.KNOWN_PODS, Lane.HASH):
+            reads = self._peers[task.peer]
+            is_any_known = reads.known_hash.sent or reads.pods.known.by_instance
+            if not is_any_known or task.lane in (Lane.KNOWN_PODS, Lane.HASH):
                 self.failures[task.peer] = event.kind
-        is_late = now.boot - self._began >= self._times_ms[task.lane] * NS_PER_MS
-        return [] if is_late or task.sent >= BATCHES_MAX else self._send(task)
+        if now.boot >= task.until or task.sent >= task.sent_max:
+            return []
+        asks = self._send(task, waiting)
+        if task.lane is Lane.KNOWN_PODS:  # other peers may be asked for the entries that it lacks
+            for other in (reads.known_pods for reads in self._asked.values()):
+                asks += () if other.is_waiting else self._start(other, waiting)
+        return asks
 
     def finish(self, now: Now) -> None:
         """Verify what was read, and update the fleet."""
@@ -197,16 +253,19 @@ class FleetReader:
         heard = [reads for peer, reads in self._asked.items() if peer not in self.failures]
         sources = [r for peer, r in self._asked.items() if r.offers or peer not in self.failures]
         searched = [reads.pods.search.searched_from for reads in heard]
-        ages = [now.boot - since for since in searched if since is not None]
-        behind_ms = max(0, min(ages, default=0) - (now.boot - self._began)) // NS_PER_MS
-        for_all = min((reads.pods.reads_for_all for reads in heard), default=1)
+        ages = [self._began - since for since in searched if since is not None]
+        behind_ms = statistics.median_low(ages or [0]) // NS_PER_MS
+        for_nonces = 1 + math.ceil(self._nonces.unread / max(1, self._nonces.count))
+        for_all = max([for_nonces, *(reads.pods.reads_for_all for reads in heard)])
+        for_all = min(for_all, READS_FOR_ALL_MAX)
         self._fleet.take([reads.offers for reads in sources], now, len(heard), behind_ms, for_all)
+        for reads in self._peers.values():
+            reads.pods.forget(self._fleet.forgotten)
         for reads in self._asked.values():
-            reads.pods.settle(now)
+            reads.pods.settle(self._began)
             reads.hash.settle()
-            if reads.pods.junk or reads.hash.junk or reads.heads.junk:
+            if reads.pods.take_junk() or reads.hash.junk or reads.heads.junk:
                 reads.junk_at = now.boot
-        self._choose_nonces(now)
         self.unread = max((reads.pods.unread + reads.hash.unread for reads in heard), default=0)
         self.is_complete = bool(heard) and not self.unread and all(
             reads.hash.is_searched and (reads.pods.search.is_refused or since == self._began)
@@ -237,42 +296,48 @@ class FleetReader:
             Condition.LOG_SHRUNK: self._fleet.shrunk_logs,
         }
 
-    def _send(self, task: _Task) -> list[AskPeer]:
+    def _begin_nonces(self) -> None:
+        peers = list(self._peers)
+        after = 0 if self._source is None else peers.index(self._source) + 1
+        turn = [peer for peer in rotated(peers, after) if peer in self._asked]
+        self._source = turn[0] if turn else None
+        self._nonces = NonceReads(
+            [self._asked[peer].pods for peer in turn], self._began,
+            is_behind=self._nonces.unread > 0, reads_all=self._only_reports,
+        )  # fmt: skip
+        for reads in self._asked.values():
+            reads.known_pods.steps = self._nonces.steps(reads.pods)
+            reads.known_pods.next_batch = None
+
+    def _begin_searches(self) -> None:
+        searches = [reads.pods.search for reads in self._asked.values()]
+        is_burst = any(search.found >= BURST_NAMES for search in searches)
+        for search in searches:
+            if not self._interval_ms or (search.is_pass_over and (is_burst or not search.is_long)):
+                search.want_pass()
+        if searches and self._began - self._searched_at >= SEARCH_PERIOD_MS * NS_PER_MS * 0.9:
+            self._searches, self._searched_at = self._searches + 1, self._began
+            if (search := searches[self._searches % len(searches)]).is_pass_over:
+                search.want_pass()
+
+    def _start(self, task: _Task, waiting: dict[int, _Task]) -> list[AskPeer]:
+        task.next_batch = task.next_batch or next(task.steps)
+        return self._send(task, waiting)
+
+    def _send(self, task: _Task, waiting: dict[int, _Task]) -> list[AskPeer]:
         batch, task.next_batch = task.next_batch, None
         if batch is None:
             return []
         self._round += 1
-        self._waiting[self._round] = task
-        task.sent += 1
+        waiting[self._round] = task
+        task.sent, task.is_waiting = task.sent + 1, True
         limits = batch.max_bytes, batch.value_max_bytes
         return [AskPeer(task.peer, self._round, task.lane, tuple(batch.commands), *limits)]
 
-    def _choose_nonces(self, now: Now) -> None:
-        """Give the fleet one nonce for each instance, from another peer in each read.
 
-        So a peer that invents entries costs an instance only the beats in which it is its turn.
-        """
-        sources: dict[KeyId, list[tuple[KnownPod, bool]]] = {}
-        for reads in self._peers.values():
-            for key_id, pod in reads.pods.known.items():
-                if pod.entry is not None and key_id in self._fleet:
-                    sources.setdefault(key_id, []).append((pod, reads.pods.was_read(pod)))
-        nonces = {}
-        for key_id, pods in sources.items():
-            newest = max(pod.changed_at or 0 for pod, _ in pods)
-            oldest = newest - self._fleet.silent_ns
-            live = [(pod, was_read) for pod, was_read in pods if (pod.changed_at or 0) >= oldest]
-            # A read that ran out of time has the present entry from only some of the peers.
-            chosen = [pod for pod, was_read in live if was_read] or [pod for pod, _ in live]
-            entries = [pod.entry for pod in chosen if pod.entry is not None]
-            # An entry that repeats the nonce of a new report was neither invented nor kept back.
-            member = self._fleet[key_id]
-            signed = bytes.fromhex(member.report.body.nonce)[:NONCE_BYTES]
-            is_new = now.boot - member.seen_at <= self._fleet.silent_ns // 4
-            is_signed = is_new and any(entry.nonce == signed for entry in entries)
-            nonce = signed if is_signed else entries[self._reads % len(entries)].nonce
-            nonces[key_id] = nonce, BootNs(newest)
-        self._fleet.set_nonces(nonces, now)
+def _no_steps() -> Steps:
+    while True:
+        yield None
 
 
 def _on(text: str, peers: Iterable[PeerId]) -> str:

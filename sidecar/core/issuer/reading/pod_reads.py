@@ -1,96 +1,85 @@
-"""Read the pods that write with the account of their service on one peer.
+"""Read the reports of the pods that write with the account of their service on one peer.
 
 Rules:
 
 * Known pods are read by name, so other keys can't hide them. GETRANGE limits each value before the
-  peer sends it.
+  peer sends it. A report is read only if its name is new, or if a nonce entry names an unknown one.
 * An authority reads in small batches, in turn by service, and verifies each reply before it sends
-  the next batch. When the time for a read is over, only the later pods of the largest services are
-  left. They come first in their service next time. So no service can delay a beat, however slow
-  the machine is.
-* A name becomes known if its report is valid and says the service of the key. If an instance has
-  two names, the first one stays until it is silent, or until the other one brings a newer report
-  or is the only one whose entry repeats the nonce of the report. So a copy displaces nobody.
-* Invalid reports and the entries of dropped instances are removed. Checkpoints are left to expire,
-  because their pod may come back.
+  the next batch. So no service can delay a beat, however slow the machine is.
+* A name becomes known if its report is valid and says the service of the key. It stays known while
+  its report is missing on the peer.
+* If an instance has two names, the one that its report confirms counts (`name_proof.py`). If it
+  confirms neither, the first one stays until it is silent, or until the other one brings a newer
+  report. So a copy displaces nobody.
+* Invalid reports and those of instances that have ended are removed. Checkpoints are left to
+  expire, because their pod may come back.
 """
 
 import math
-from collections import defaultdict
-from collections.abc import Callable, Generator, Iterable, Iterator
-from dataclasses import dataclass
-from itertools import islice
+from collections import Counter, defaultdict
+from collections.abc import Generator, Iterable
+from operator import attrgetter
 
 from sidecar.core.envelope import KeyId
-from sidecar.core.follower.events import WriteCommand
-from sidecar.core.instant import BootNs, Now
-from sidecar.core.issuer.fleet import Fleet, Offer, is_newer
+from sidecar.core.instant import BootNs
+from sidecar.core.issuer.fleet import Fleet, Member, Offer
 from sidecar.core.issuer.instances.turns import in_turn
-from sidecar.core.issuer.reading.batches import VALUE_MAX_BYTES, Batch, Replies, Steps
+from sidecar.core.issuer.reading import pod_search
+from sidecar.core.issuer.reading.batches import Batch, Replies, Steps
+from sidecar.core.issuer.reading.known_pods import (
+    KnownPod,
+    KnownPods,
+    get_entry,
+    get_report,
+    in_fair_order,
+)
 from sidecar.core.issuer.reading.pod_search import REMEMBERED_MAX, PodSearch
-from sidecar.core.objects import fleet_leaves
-from sidecar.core.objects.fleet_leaves import NonceEntry
+from sidecar.core.lease.quorum import PeerId
+from sidecar.core.objects.fleet_leaves import ENTRY_BYTES, HINT_BYTES
 from sidecar.core.objects.report import Report
+from sidecar.core.peers import name_proof
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import BatchReply
 
 BATCH_REPORTS = 64  # in one batch of an authority: 13 ms of verifying
-BATCH_ENTRIES = 512  # nonce entries in each batch after the first, with half as many reports
-REFUSED_READS = 4  # a refused SCAN is tried again after this many reads
-POSTPONED_READS = 8  # and so is a name that did not become known
-SILENT_READS = 3  # a name without a new nonce for this many reads can be replaced
-
-
-@dataclass(slots=True)
-class KnownPod:
-    """The name under which an instance writes on one peer.
-
-    Attributes:
-        keys: Its keys.
-        report: The newest report that was verified under this name.
-        entry: The latest nonce entry, or None.
-        changed_in: Number of the read in which the entry last changed.
-        changed_at: Boot time of that read.
-        checked_in: Number of the read in which its report was last looked at.
-        entry_read_in: The same for its nonce entry.
-    """
-
-    keys: PodKeys
-    report: Report
-    entry: NonceEntry | None = None
-    changed_in: int = 0
-    changed_at: BootNs | None = None
-    checked_in: int = 0
-    entry_read_in: int = 0
+POSTPONED_READS = 8  # a name that did not become known is tried again after this many reads
+SILENT_PART = 3  # a name is silent without a new entry for this part of a lease
 
 
 class PodReads:
-    """Reads the keys of pods on one peer.
+    """Reads the reports of pods on one peer.
 
     Args:
+        peer: The peer.
         domain: Domain of the fleet.
         fleet: Verifies the reports.
         services: The services to read, or none for all of them.
         only_reports: See `FleetReader`.
 
     Attributes:
-        known: The known pods by the key of their instance, oldest first.
+        known: The known pods.
         search: Finds new names.
     """
 
     def __init__(
-        self, domain: str, fleet: Fleet, services: frozenset[str], *, only_reports: bool
-    ) -> None:
-        self._fleet, self._services, self._only_reports = fleet, services, only_reports
-        self.known: dict[KeyId, KnownPod] = {}
-        self.search = PodSearch(domain, services, self._is_new, finds_junk=not only_reports)
-        self._holders: dict[PodKeys, KnownPod] = {}
+        self, peer: PeerId, domain: str, fleet: Fleet, services: frozenset[str],
+        *, only_reports: bool,
+    ) -> None:  # fmt: skip
+        self._peer, self._fleet = peer, fleet
+        self._services, self._only_reports = services, only_reports
+        self.known = KnownPods()
+        self.search = PodSearch(
+            domain, services, self.known.by_key, self._is_new, finds_junk=not only_reports
+        )
         self._postponed: dict[PodKeys, int] = {}  # name -> the read in which it was tried
-        self._found: dict[PodKeys, tuple[Offer, NonceEntry | None]] = {}
-        self._entries: list[tuple[KnownPod, NonceEntry]] = []
-        self._flooding: dict[str, int] = {}  # service -> the read with its last invalid report
-        self._due: list[KnownPod] = []
-        self._read = self._new_left = self._reports_read = self._unchecked = self._invalid = 0
+        self._found: dict[PodKeys, tuple[Offer, bytes | None]] = {}  # with the entry, if it is new
+        self._flooding: dict[str, int] = {}  # service -> the read with its last flood
+        self._wanted: list[KnownPod] = []
+        self._due: list[KnownPod] = []  # the same in a fair order, last one first
+        self._began = BootNs(0)
+        self._read = self._due_left = self._new_left = self._due_read = 0
+        self._unchecked = self._invalid = 0
+        self.reads_for_all = 1  # how many reads it takes at present for the reports that are due
 
     @property
     def unread(self) -> int:
@@ -98,212 +87,172 @@ class PodReads:
         return self._unchecked + self.search.unread
 
     @property
-    def junk(self) -> int:
-        """The number of invalid keys and reports that this read has seen."""
-        return self._invalid + self.search.junk
+    def has_due(self) -> bool:
+        """Whether reports of known pods wait, and this read may verify more of them."""
+        return bool(self._wanted or self._due) and self._due_left > 0
 
-    @property
-    def reads_for_all(self) -> int:
-        """How many reads like this one it takes to look at the report of each known pod."""
-        return math.ceil(len(self.known) / self._reports_read) if self._reports_read else 1
+    def take_junk(self) -> int:
+        """Return the number of invalid keys and reports that were seen since the last call."""
+        count, self._invalid, self.search.junk = self._invalid + self.search.junk, 0, 0
+        return count
 
-    def begin(self, share: int, now: Now, *, may_write: bool, only_known: bool) -> None:
-        """Begin a read in which up to `share` reports of this peer are verified."""
+    def is_silent(self, pod: KnownPod) -> bool:
+        """Return whether the entry of a pod had been the same for long when it was last read."""
+        return pod.read_at - pod.changed_at > self._fleet.silent_ns // SILENT_PART
+
+    def begin(self, share: int, now: BootNs, *, may_write: bool, only_known: bool) -> None:
+        """Begin a read. Up to `share` reports of this peer are verified before the next one."""
         self._read += 1
-        self._found, self._entries = {}, []
-        self._reports_read = self._unchecked = self._invalid = 0
+        self._began, self._unchecked = now, 0
+        waiting = len(self._wanted) + len(self._due)
+        self.reads_for_all = 1 + math.ceil(waiting / max(BATCH_REPORTS, self._due_read))
+        self._wanted, self._due, self._due_read = [], [], 0
         since = self._read - POSTPONED_READS
         self._flooding = {name: read for name, read in self._flooding.items() if read >= since}
-        self.search.begin(share, self._flooding, now.boot, may_write=may_write)
-        # Known pods leave a quarter of the share to new ones, and half while some are waiting.
-        kept = 0 if self._only_reports else math.ceil(share / (2 if self.search.unread else 4))
-        due_max = max(1, share - kept)
-        self._due = _in_fair_order(self.known.values(), lambda pod: pod.checked_in)[:due_max]
-        self._new_left = share if self._only_reports else max(1, share - len(self._due))
-        if only_known:
-            self._new_left = 0
+        self.search.begin(share, self._flooding, now, may_write=may_write)
+        half = share if self._only_reports else math.ceil(share / 2)
+        self._due_left, self._new_left = half, 0 if only_known else half
+        if self._only_reports:
+            self._found = {}
 
-    def was_read(self, pod: KnownPod) -> bool:
-        """Return whether this read has got the nonce entry of a pod."""
-        return pod.entry_read_in == self._read
+    def want_report(self, pod: KnownPod) -> None:
+        """Read the report of a known pod when there is time for it."""
+        pod.is_due = True
+        self._wanted.append(pod)
 
-    def read_known(self) -> Steps:
-        """Read the nonce entries of the known pods, and the reports that are due, for one read."""
-        for pods, due in self._batches_of_known():
-            commands = [_get_entry(pod.keys) for pod in pods]
-            replies = yield Batch([*commands, *(_get_report(pod.keys) for pod in due)])
-            if replies is None:
-                break
-            for pod, reply in zip(pods, replies, strict=False):
-                pod.entry_read_in = self._read
-                if entry := _entry(reply):
-                    self._entries.append((pod, entry))
-            for pod, reply in zip(due, replies[len(pods) :], strict=False):
-                pod.checked_in = pod.checked_in if reply else self._read
-                self._offer(pod.keys, reply, None)
-            self._reports_read += len(due)
-        yield None
+    def read_due(self) -> Generator[Batch, Replies, None]:
+        """Read one batch of the reports that are due."""
+        if not self._due:
+            self._due = in_fair_order(self._wanted, attrgetter("checked_at"))[::-1]
+            self._wanted = []
+        count = self._due_left if self._only_reports else min(self._due_left, BATCH_REPORTS)
+        pods: list[KnownPod] = []
+        verified = self._fleet.verifier.early_hints
+        while self._due and len(pods) < count:
+            if (pod := self._due.pop()).entry[:HINT_BYTES] not in verified:
+                pods.append(pod)
+        self._due_left -= len(pods)
+        replies = (yield Batch([get_report(pod.keys) for pod in pods])) if pods else ()
+        if replies is None:
+            self._due_left = 0
+            return
+        self._due_read += len(pods)
+        for pod, reply in zip(pods, replies, strict=True):
+            pod.checked_at, pod.is_due = self._began, False
+            self._offer(pod.keys, reply, None)
 
     def read_new(self) -> Steps:
-        """Look for new names, pass after pass, and read their reports."""
+        """Look for new names and read their reports, in turn with the reports that are due."""
         while True:
-            if not self.search.on_replies((yield self.search.next_batch())):
-                for _ in range(REFUSED_READS if self.search.is_refused else 1):
-                    yield None
-            elif not self.search.is_pass_over:
-                yield from self._read_waiting(BATCH_REPORTS)
-            else:
-                read, count = self._read, self._new_left if self._only_reports else BATCH_REPORTS
-                while self._read == read and (yield from self._read_waiting(count)):
-                    pass
-                if self._read == read:  # otherwise the time was over, and the next pass is due
-                    yield None
+            if self.search.is_due:
+                self.search.on_replies((yield self.search.next_batch()))
+            is_last = self._only_reports and self.search.is_pass_over
+            has_read = yield from self._read_waiting(self._new_left if is_last else BATCH_REPORTS)
+            if self.has_due and not self._only_reports:
+                yield from self.read_due()
+            elif not has_read and not self.search.is_due:
+                yield None
 
     def offers(self) -> list[Offer]:
         """Return the reports that were read, in the order in which they are to be verified."""
         known: defaultdict[str, list[Offer]] = defaultdict(list)
         new: defaultdict[str, list[Offer]] = defaultdict(list)
-        for keys, (offer, _) in self._found.items():
-            (known if keys in self._holders else new)[keys.service].append(offer)
+        for keys, (offer, entry) in self._found.items():
+            (known if entry is None else new)[keys.service].append(offer)
         return in_turn(in_turn((known[name], new[name])) for name in {**known, **new})
 
-    def settle(self, now: Now) -> None:
+    def named_reports(self) -> list[Report]:
+        """Return the reports that this read did not have to get, because an entry names them."""
+        pods = (pod for pod in self.known.by_instance.values() if pod.read_at == self._began)
+        named = (self._fleet.find(one.key_id) for one in pods if one.keys not in self._found)
+        return [member.report for member in named if member is not None]
+
+    def forget(self, key_ids: Iterable[KeyId]) -> None:
+        """Forget the names of instances that the fleet has forgotten."""
+        for key_id in key_ids:
+            self.known.remove(key_id)
+
+    def settle(self, now: BootNs) -> None:
         """Update the known names after the fleet has judged the offers."""
-        for pod, entry in self._entries:
-            self._set_entry(pod, entry, now)
-        for keys, (offer, first_entry) in self._found.items():
-            if offer.is_checked:
-                self._settle_name(keys, offer.report, first_entry, now)
-            elif keys not in self._holders:
-                self._unchecked += 1
-        for key_id in [key_id for key_id in self.known if key_id not in self._fleet]:
-            keys = self._unbind(key_id)
-            self.search.remove((keys.report, keys.nonce))
-        for keys in list(self._postponed)[:-REMEMBERED_MAX]:
-            del self._postponed[keys]
+        balance: Counter[str] = Counter()  # service -> invalid reports less valid ones
+        for keys, (offer, entry) in self._found.items():
+            if not offer.is_checked:
+                self._unchecked += entry is not None
+            elif offer.report is None:
+                self._invalid += 1
+                balance[keys.service] += 1
+                self.search.remove((keys.report, keys.nonce))
+                self._postpone(keys)
+            else:
+                balance[keys.service] -= entry is not None
+                self._settle_name(keys, offer.report, entry or b"", now)
+        least = pod_search.SHORT_QUEUE // 2
+        self._flooding |= {name: self._read for name, count in balance.items() if count >= least}
+        if not self._only_reports:
+            self._found = {}
+        since = self._read - POSTPONED_READS
+        recent = [pair for pair in self._postponed.items() if pair[1] > since]
+        self._postponed = dict(recent[-REMEMBERED_MAX:])
 
-    def _settle_name(
-        self, keys: PodKeys, report: Report | None, entry: NonceEntry | None, now: Now
-    ) -> None:
-        holder = self._holders.get(keys)
-        if holder is not None:
-            holder.checked_in = self._read
-        if report is None:
-            self._invalid += 1
-            self._flooding[keys.service] = self._read
-            self.search.remove((keys.report, keys.nonce))
-        elif holder is not None and holder.report.key_id == report.key_id:
-            if not is_newer(holder.report.body, report.body):
-                holder.report = report
-        elif report.key_id in self._fleet and (bound := self._bind(keys, report, entry)):
-            self._set_entry(bound, entry, now)
-        # A name that lost against a copy may be the pod's own, so the next read tries it again.
-        has_rival = report is not None and report.key_id in self.known
-        if keys not in self._holders and not has_rival:
-            self._postponed.pop(keys, None)
-            self._postponed[keys] = self._read
-
-    def _batches_of_known(self) -> Iterator[tuple[list[KnownPod], list[KnownPod]]]:
-        """Return for each batch the pods whose entries are read, and those whose reports are."""
-        if self._only_reports:
-            yield from [([], self._due)] if self._due else []
+    def _settle_name(self, keys: PodKeys, report: Report, entry: bytes, now: BootNs) -> None:
+        holder, member = self.known.holder(keys), self._fleet.find(report.key_id)
+        if holder is not None and holder.key_id == report.key_id:
             return
-        ordered = iter(_in_fair_order(self.known.values(), lambda pod: pod.entry_read_in))
-        due, is_first = iter(self._due), True
-        while True:
-            pods = list(islice(ordered, BATCH_REPORTS if is_first else BATCH_ENTRIES))
-            count = BATCH_REPORTS // 2 if len(pods) == BATCH_ENTRIES else BATCH_REPORTS
-            reports, is_first = list(islice(due, count)), False
-            if not pods and not reports:
-                return
-            yield pods, reports
+        if member is not None:
+            self._bind(keys, report, member, entry, now)
+        elif self._fleet.has_ended(report):
+            self.search.remove((keys.report, keys.nonce))
+        else:
+            self._postpone(keys)
+
+    def _postpone(self, keys: PodKeys) -> None:
+        self._postponed.pop(keys, None)
+        self._postponed[keys] = self._read
 
     def _read_waiting(self, count: int) -> Generator[Batch, Replies, bool]:
         """Read up to `count` new names. Return whether any was waiting and the peer has replied."""
         taken = self.search.take(min(count, self._new_left))
         if not (new := [pod for pod in taken if self._is_new(pod)]):
             return bool(taken)
-        replies = yield Batch([get(pod) for pod in new for get in (_get_entry, _get_report)])
         self._new_left -= len(new)
+        replies = yield Batch([*map(get_entry, new), *map(get_report, new)])
         if replies is None:
             self._unchecked += len(new)
             return False
-        for pod, entry, raw in zip(new, replies[::2], replies[1::2], strict=True):
-            self._offer(pod, raw, _entry(entry))
+        for pod, entry, raw in zip(new, replies, replies[len(new) :], strict=False):
+            is_entry = isinstance(entry, bytes) and len(entry) == ENTRY_BYTES
+            self._offer(pod, raw, entry if isinstance(entry, bytes) and is_entry else b"")
         return True
 
     def _is_new(self, pod: PodKeys) -> bool:
         tried_in = self._postponed.get(pod)
         return (
-            pod not in self._holders
+            self.known.holder(pod) is None
             and pod not in self._found
             and (not self._services or pod.service in self._services)
             and (tried_in is None or self._read - tried_in >= POSTPONED_READS)
         )
 
-    def _offer(self, keys: PodKeys, reply: BatchReply, entry: NonceEntry | None) -> None:
+    def _offer(self, keys: PodKeys, reply: BatchReply, entry: bytes | None) -> None:
         if isinstance(reply, bytes) and reply:  # GETRANGE returns nothing for a missing key
             self._found[keys] = Offer(reply, keys.service), entry
             if not self._only_reports:
-                self._fleet.verify_early(reply)
+                self._fleet.verifier.verify_early(reply)
 
-    def _bind(self, keys: PodKeys, report: Report, entry: NonceEntry | None) -> KnownPod | None:
-        if (first := self.known.get(report.key_id)) is not None:
-            is_silent = self._read - first.changed_in >= SILENT_READS
-            is_genuine = (
-                report.sha256 == first.report.sha256
-                and _repeats_nonce(entry, report)
-                and not _repeats_nonce(first.entry, report)
-            )
-            if not (is_silent or is_genuine or is_newer(report.body, first.report.body)):
-                return None
-            self._unbind(report.key_id)
-        if (other := self._holders.get(keys)) is not None:
-            self._unbind(other.report.key_id)
-        read = self._read
-        pod = KnownPod(keys, report, changed_in=read, checked_in=read, entry_read_in=read)
-        self.known[report.key_id] = self._holders[keys] = pod
-        return pod
+    def _bind(
+        self, keys: PodKeys, report: Report, member: Member, entry: bytes, now: BootNs
+    ) -> None:
+        life, first = member.life, self.known.by_instance.get(member.key_id)
+        if first is not None and self._is_confirmed(first.keys, member):
+            self._postpone(keys)
+            return
+        if first is not None and not self._is_confirmed(keys, member):
+            is_outdated = first.read_at == self._began and not first.entry.startswith(life.hint)
+            if not (self.is_silent(first) or (is_outdated and report == member.report)):
+                return  # the name may be the pod's own, so the next pass tries it again
+        self.known.add(KnownPod(keys, member.key_id, life, entry, now, now, now))
+        if entry and (first is not None or not life.entry):
+            life.entry = entry
 
-    def _unbind(self, key_id: KeyId) -> PodKeys:
-        keys = self.known.pop(key_id).keys
-        del self._holders[keys]
-        return keys
-
-    def _set_entry(self, pod: KnownPod, entry: NonceEntry | None, now: Now) -> None:
-        if entry is not None and entry != pod.entry:
-            pod.entry, pod.changed_in, pod.changed_at = entry, self._read, now.boot
-
-
-def _in_fair_order(pods: Iterable[KnownPod], read_in: Callable[[KnownPod], int]) -> list[KnownPod]:
-    """Return the pods in turn by service, beginning with those that were read longest ago.
-
-    In each service, every third place goes to the pods that have been known longest. So instances
-    that one of them invents later can't use up the places of the service. The secret names differ
-    between peers, so each peer begins with other pods.
-    """
-    services: defaultdict[str, list[KnownPod]] = defaultdict(list)
-    for pod in pods:
-        services[pod.keys.service].append(pod)
-    queues = []
-    for oldest_first in services.values():
-        waiting = sorted(oldest_first, key=lambda pod: (read_in(pod), pod.keys.name))
-        mixed = in_turn((oldest_first, waiting[::2], waiting[1::2]))
-        queues.append(list({id(pod): pod for pod in mixed}.values()))
-    return in_turn(sorted(queues, key=lambda queue: max(map(read_in, queue))))
-
-
-def _repeats_nonce(entry: NonceEntry | None, report: Report) -> bool:
-    return entry is not None and report.body.nonce.startswith(entry.nonce.hex())
-
-
-def _get_entry(pod: PodKeys) -> WriteCommand:
-    return "GETRANGE", pod.nonce, "0", str(fleet_leaves.ENTRY_BYTES - 1)
-
-
-def _get_report(pod: PodKeys) -> WriteCommand:
-    return "GETRANGE", pod.report, "0", str(VALUE_MAX_BYTES - 1)
-
-
-def _entry(reply: BatchReply) -> NonceEntry | None:
-    return fleet_leaves.parse_entry(reply) if isinstance(reply, bytes) else None
+    def _is_confirmed(self, keys: PodKeys, member: Member) -> bool:
+        return name_proof.counter_name(self._peer, keys) in member.report.body.counters

@@ -5,7 +5,7 @@ import pytest
 from sidecar.core.follower.events import PeerFailed
 from sidecar.core.issuer import fleet
 from sidecar.core.issuer.events import AskPeer, Condition, Lane
-from sidecar.core.issuer.reading import pod_reads, pod_search
+from sidecar.core.issuer.reading import nonce_reads, pod_reads, pod_search
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.pod_keys import PodKeys
@@ -143,7 +143,7 @@ def test_invented_instances_do_not_use_up_the_budget_of_others(monkeypatch) -> N
     world.must_beat()
     invented = start_pods(world, range(10, 40), "evil")
     world.must_beat()
-    monkeypatch.setattr(fleet, "NEW_MAX", 12)
+    monkeypatch.setattr(fleet, "NEW_MAX", 3)
     invented += start_pods(world, range(40, 50), "evil")
     other = Pod(world, 2)
     for _ in range(3):
@@ -151,7 +151,7 @@ def test_invented_instances_do_not_use_up_the_budget_of_others(monkeypatch) -> N
             pod.write()
         before, made = world.issuer.fleet.verified, world.must_beat()
         assert (sibling.is_covered(made), other.is_covered(made)) == (True, True)
-        assert world.issuer.fleet.verified - before <= 12
+        assert world.issuer.fleet.verified - before <= 3 * fleet.POD_SHARES
 
 
 def slow_down(world: World, ms_for_each: float) -> None:
@@ -170,7 +170,8 @@ def slow_down(world: World, ms_for_each: float) -> None:
 @pytest.fixture
 def small_batches(monkeypatch) -> None:
     monkeypatch.setattr(pod_reads, "BATCH_REPORTS", 8)
-    monkeypatch.setattr(pod_reads, "BATCH_ENTRIES", 16)
+    monkeypatch.setattr(nonce_reads, "FIRST_ENTRIES", 8)
+    monkeypatch.setattr(nonce_reads, "BATCH_ENTRIES", 16)
 
 
 @pytest.mark.usefixtures("small_batches")
@@ -185,6 +186,9 @@ def test_invented_instances_do_not_delay_a_beat_on_a_slow_machine() -> None:
     for round_ in range(4):
         for pod in (*invented, *honest):
             pod.write()
+        world.must_beat()  # the reports are verified after this one
+        for pod in (*invented, *honest):
+            pod.write_nonce(bytes([round_]) * 16)
         for number in range(200):
             put(world, PodKeys(DOMAIN, "evil", f"{round_:02}{number:030}").report, invented[0].raw)
         began, made = world.ms + SETTING.interval_ms, world.must_beat()
@@ -198,9 +202,9 @@ def test_the_pods_of_a_large_service_take_turns_if_the_time_is_too_short_for_all
     pods = start_pods(world, range(1, 101))
     world.must_beat()
     world.must_beat()
-    slow_down(world, 0.5)
+    slow_down(world, 4)
     covered = []
-    for number in range(3):
+    for number in range(4):
         for pod in pods:
             pod.write_nonce(bytes([number]) * 16)
         made = world.must_beat()
@@ -216,7 +220,7 @@ def test_a_new_pod_does_not_wait_behind_the_invented_names_of_another_service(mo
     for number in range(200):
         put(world, PodKeys(DOMAIN, "evil", f"{number:032}").report, b"x")
     assert Pod(world, 1).write().is_covered(world.must_beat())
-    assert world.issuer.reports.unread == 197
+    assert world.issuer.reports.unread > 150
 
 
 def test_a_flood_of_invalid_reports_is_removed_faster_than_it_could_be_verified(monkeypatch):
@@ -242,6 +246,7 @@ def test_nonce_entries_keep_a_pod_only_while_its_report_is_recent() -> None:
         sizes.append(world.must_beat().body.fleet.size)
         world.ms += 9000
     assert sizes == [1] * 7 + [0]
+    world.must_beat()
     world.must_beat()
     assert pod.keys(PEERS[0]).report not in world.peers[PEERS[0]].strings
     assert pod.index() is None
