@@ -65,7 +65,7 @@ class Stamp(NamedTuple):
     ctime_ns: int
 
 
-def stamp(path: Path | int) -> Stamp:
+def stamp(path: Path | str | int) -> Stamp:
     """Return the stamp of a regular file, given by name or descriptor.
 
     Raises:
@@ -73,9 +73,9 @@ def stamp(path: Path | int) -> Stamp:
         OSError: the file cannot be accessed.
     """
     status = os.stat(path)  # noqa: PTH116, Path.stat() takes no descriptor
-    if stat.S_ISDIR(status.st_mode):
-        raise UnreadableError("is a link to a folder, not a regular file")
     if not stat.S_ISREG(status.st_mode):
+        if stat.S_ISDIR(status.st_mode):
+            raise UnreadableError("is a link to a folder, not a regular file")
         raise UnreadableError("is not a regular file")
     return Stamp(
         status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns
@@ -96,42 +96,44 @@ class Tree:
     endings: tuple[str, ...] = ()
     beside: tuple[str, ...] = ()
 
-    def stamps(self) -> dict[str, Stamp]:
+    def stamps(self, folders: list[str] | None = None) -> dict[str, Stamp]:
         """Return relative path -> stamp for all included files.
+
+        Args:
+            folders: Gets the relative path of each subfolder, after that of its parent.
 
         Raises:
             UnreadableError, OSError: an entry of the folder cannot be included in a digest.
         """
         if not self.root.is_dir():
             return {SINGLE_FILE: stamp(self.root)}
-        stamps = dict(self._walk(self.root, ""))
+        stamps = dict(self._walk([] if folders is None else folders))
         return stamps | {f"../{name}": stamp(self.root.parent / name) for name in self.beside}
 
     def path(self, relative: str) -> Path:
         """Return the path of an included file."""
         return self.root / relative if relative != SINGLE_FILE else self.root
 
-    def _walk(self, folder: Path, prefix: str) -> Iterator[tuple[str, Stamp]]:
-        pending = [(folder, prefix)]
-        count = 0
+    def _walk(self, folders: list[str]) -> Iterator[tuple[str, Stamp]]:
+        # Paths are plain text here, because creating a `Path` takes longer than a system call.
+        pending = [(str(self.root), "")]
+        count, endings = 0, self.endings or ""
         while pending:
             folder, prefix = pending.pop()
-            volume = not self.endings and _is_volume(folder)
+            volume = not self.endings and _is_volume(Path(folder))
             with os.scandir(folder) as entries:
                 for entry in entries:
-                    relative = f"{prefix}{entry.name}"
+                    name = entry.name
                     if volume and _is_hidden(entry):
                         continue
                     if entry.is_dir(follow_symlinks=volume and _is_shown(entry)):
-                        pending.append((folder / entry.name, f"{relative}/"))
-                    elif self._is_measured(entry):
-                        count += 1
-                        yield relative, _stamp_member(folder / entry.name, relative, count)
-
-    def _is_measured(self, entry: "os.DirEntry[str]") -> bool:
-        # A link to a folder is included and then causes an error, because Python could import
-        # modules through it.
-        return entry.name.endswith(self.endings or "") or entry.is_dir()
+                        folders.append(prefix + name)
+                        pending.append((entry.path, f"{prefix}{name}/"))
+                    # A link to a folder is included and then causes an error, because Python could
+                    # import modules through it.
+                    elif name.endswith(endings) or entry.is_dir():
+                        count, relative = count + 1, prefix + name
+                        yield relative, _stamp_member(entry.path, relative, count)
 
 
 def is_replaceable(path: Path) -> bool:
@@ -159,7 +161,7 @@ def _is_shown(entry: "os.DirEntry[str]") -> bool:
     return entry.is_symlink() and os.readlink(entry.path) == f"{VOLUME_LINK}/{entry.name}"  # noqa: PTH115
 
 
-def _stamp_member(path: Path, relative: str, count: int) -> Stamp:
+def _stamp_member(path: str, relative: str, count: int) -> Stamp:
     if count > FILES_MAX:
         raise UnreadableError(f"contains more than {FILES_MAX} files")
     if "\n" in relative or "\r" in relative or "\\" in relative:
@@ -167,7 +169,7 @@ def _stamp_member(path: Path, relative: str, count: int) -> Stamp:
     try:
         return stamp(path)
     except UnreadableError as error:
-        how = "; declare the folder that it leads to" if path.is_dir() else ""
+        how = "; declare the folder that it leads to" if Path(path).is_dir() else ""
         raise UnreadableError(f"{relative}: {error}{how}") from None
     except OSError as error:
         raise UnreadableError(f"{relative}: {error.strerror}") from None
@@ -205,6 +207,27 @@ def digest_file(path: Path, before: Stamp, on_progress: Callable[[int], None]) -
     finally:
         os.close(descriptor)
     return digest.hexdigest()
+
+
+def digest_small_file(path: str, listed: Stamp) -> str | None:
+    """Return the digest of a file that was listed a moment ago, with as little work as possible.
+
+    Returns:
+        None if anything is unexpected; `digest_file` then finds out what it is.
+    """
+    try:
+        status = os.stat(path)  # noqa: PTH116, before it is opened, as in `digest_file`
+        if status.st_ctime_ns != listed.ctime_ns or not stat.S_ISREG(status.st_mode):
+            return None
+        descriptor = os.open(path, os.O_RDONLY | _NOTHING_ELSE)
+        try:
+            content = os.read(descriptor, listed.size + 1)
+            is_same = len(content) == listed.size and stamp(descriptor) == listed
+        finally:
+            os.close(descriptor)
+    except (OSError, UnreadableError):
+        return None
+    return hashlib.sha256(content).hexdigest() if is_same else None
 
 
 def tree_digest(digests: Mapping[str, str]) -> str:

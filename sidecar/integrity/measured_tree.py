@@ -9,7 +9,8 @@ Rules:
   one tick of the file system's clock leave the same stamp.
 """
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from typing import NamedTuple
 
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.integrity import file_digests
@@ -19,8 +20,7 @@ AGAIN_SHARE = 10  # at most 1/10 of the time is spent on reading unchanged files
 TICK_MS = 2_000  # the coarsest resolution of dates in any common file system
 
 
-@dataclass(frozen=True, slots=True)
-class _FileDigest:
+class _FileDigest(NamedTuple):
     """The digest of one file.
 
     Attributes:
@@ -37,6 +37,10 @@ class _FileDigest:
     took_ns: int
     settled: bool
 
+    def due_after(self, period_ns: int) -> int:
+        """Return the boot time after which the file must be read again."""
+        return self.ended + max(period_ns * self.settled, (AGAIN_SHARE - 1) * self.took_ns)
+
 
 class MeasuredTree:
     """A file or folder, with the digests of its files that are known so far.
@@ -46,7 +50,9 @@ class MeasuredTree:
         files: The file or folder.
 
     Attributes:
-        stamps: Relative path -> stamp, when the files were last listed.
+        stamps: Relative path -> stamp, when the files were last listed. The object stays the same
+            while the stamps do.
+        folders: Relative paths of the subfolders, when the files were last listed.
         total_bytes: Size of all files.
         known_bytes: Size of the files with a known digest.
         pending: Files to read now, because their digest is unknown.
@@ -56,6 +62,7 @@ class MeasuredTree:
         self.name = name
         self.files = files
         self.stamps: dict[str, Stamp] = {}
+        self.folders: list[str] = []
         self.total_bytes = self.known_bytes = 0
         self.pending: set[str] = set()
         self._missing: set[str] = set()
@@ -63,21 +70,25 @@ class MeasuredTree:
         self._failed: dict[str, str] = {}
         self._look_problem = "has not been listed yet"
         self._sha256: str | None = None
+        self._took_ns: int | None = None
+        self._first_due: tuple[int, float] | None = None  # a period, and the earliest time with it
 
     def refresh(self) -> None:
         """List the files again. Files that could not be read before are tried again."""
+        folders: list[str] = []
         try:
-            stamps = self.files.stamps()
+            stamps = self.files.stamps(folders)
         except (OSError, UnreadableError) as error:
             self._look_problem, self.pending = error_text(error), set()
             return
-        self._look_problem = ""
+        self._look_problem, self.folders = "", folders
         if stamps != self.stamps:
             self._update(stamps)
         self.pending = set(self._missing)
 
     def _update(self, stamps: dict[str, Stamp]) -> None:
-        self.stamps, self._sha256 = stamps, None
+        self.stamps = stamps
+        self._forget_totals()
         self._digests = {name: file for name, file in self._digests.items() if name in stamps}
         self._failed = {name: text for name, text in self._failed.items() if name in stamps}
         unchanged = {name for name, file in self._digests.items() if file.stamp == stamps[name]}
@@ -87,21 +98,34 @@ class MeasuredTree:
 
     def overdue(self, now: BootNs, period_ns: int) -> list[str]:
         """Return the files whose digest is known but that must be read again now."""
+        if self._first_due is None or self._first_due[0] != period_ns:
+            times = (known.due_after(period_ns) for known in self._digests.values())
+            self._first_due = (period_ns, min(times, default=float("inf")))
+        if now <= self._first_due[1]:
+            return []
         return [
             name
             for name, known in self._digests.items()
-            if name not in self._missing
-            and now - known.ended
-            > max(period_ns * known.settled, (AGAIN_SHARE - 1) * known.took_ns)
+            if name not in self._missing and now > known.due_after(period_ns)
         ]
 
     def learn(self, name: str, stamp: Stamp, sha256: str, began: Now, ended: Now) -> None:
         """Store the digest of a file that was read."""
+        self._store(name, stamp, sha256, began, ended.boot, ended.boot - began.boot)
+
+    def learn_all(self, digests: Mapping[str, str], began: Now, ended: Now) -> None:
+        """Store the digests of files that were read one after the other, with the listed stamps."""
+        took_ns = (ended.boot - began.boot) // max(1, len(digests))
+        for name, sha256 in digests.items():
+            self._store(name, self.stamps[name], sha256, began, ended.boot, took_ns)
+
+    def _store(
+        self, name: str, stamp: Stamp, sha256: str, began: Now, ended: BootNs, took_ns: int
+    ) -> None:
         settled = stamp.ctime_ns < (began.wall - TICK_MS) * NS_PER_MS
-        took_ns = ended.boot - began.boot
-        self._digests[name] = _FileDigest(stamp, sha256, ended.boot, took_ns, settled)
+        self._digests[name] = _FileDigest(stamp, sha256, ended, took_ns, settled)
         self._failed.pop(name, None)
-        self._sha256 = None
+        self._forget_totals()
         self.pending.discard(name)
         if name in self._missing and self.stamps[name] == stamp:
             self._missing.remove(name)
@@ -110,12 +134,15 @@ class MeasuredTree:
     def fail(self, name: str, text: str) -> None:
         """Store why a file could not be read. Its previous digest is discarded."""
         self._digests.pop(name, None)
-        self._sha256 = None
+        self._forget_totals()
         self.pending.discard(name)
         if name in self.stamps:
             self._failed[name] = text
             self.known_bytes -= 0 if name in self._missing else self.stamps[name].size
             self._missing.add(name)
+
+    def _forget_totals(self) -> None:
+        self._sha256 = self._took_ns = self._first_due = None
 
     @property
     def sha256(self) -> str | None:
@@ -139,7 +166,9 @@ class MeasuredTree:
     @property
     def took_ns(self) -> int:
         """Time that reading all files took."""
-        return sum(known.took_ns for known in self._digests.values())
+        if self._took_ns is None:
+            self._took_ns = sum(known.took_ns for known in self._digests.values())
+        return self._took_ns
 
 
 def error_text(error: OSError | UnreadableError) -> str:

@@ -1,6 +1,7 @@
 """Measure the sidecar's code, its configuration and declared files, again and again.
 
-    every `POLL_S`        list the files and compare their stamps (size, dates, identity)
+    every `POLL_S`        list the files and compare their stamps (size, dates, identity); the code
+                          only if it may have changed (`code_lister.py`)
     a stamp has changed   read the file now; until then it has no digest, and requests are denied if
                           the epoch requires one
     every `period`        read all files again
@@ -9,6 +10,7 @@ Rules:
 
 * The measurement runs in a thread and reads for at most half of the time, because hundreds of
   gigabytes must not slow down the event loop or use the CPU share of the container.
+  Only the small files of the code, a few megabytes, are read without pauses.
   Reading unchanged files again takes at most a tenth of the time, so a large file may be read less
   often than every `period`.
 * The thread lowers its priority only when it first reads a large file. On a busy machine, a thread
@@ -27,7 +29,7 @@ import asyncio
 import os
 import platform
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -37,7 +39,8 @@ from sidecar.clock import Clock
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.integrity import file_digests
-from sidecar.integrity.file_digests import Stamp, Tree, UnreadableError
+from sidecar.integrity.code_lister import CodeLister
+from sidecar.integrity.file_digests import SLICE_BYTES, Stamp, Tree, UnreadableError
 from sidecar.integrity.measured_tree import TICK_MS, MeasuredTree, error_text
 
 T = TypeVar("T")
@@ -46,6 +49,7 @@ CODE = "sidecar code"  # names of declared files contain no space
 CONFIG = "sidecar configuration"
 
 POLL_S = 2.0
+QUIET_POLLS = 5  # an unchanged result is reported this rarely, or else four times in a period
 REPLACED_BYTES = 1024 * 1024  # the largest ConfigMap or Secret
 REPLACED_TRIES = 3
 LIST_SHARE = 20  # listing takes at most 1/20 of the time, unless the pause would exceed a period
@@ -112,6 +116,7 @@ class Measurer:
         self._trees = [
             self._code, *(MeasuredTree(name, tree) for name, tree in sorted(plan.files.items()))
         ]  # fmt: skip
+        self._code_lister = CodeLister(self._code, plan.period_ms * NS_PER_MS)
         self._config = _Config(plan)
         self._reading: list[tuple[MeasuredTree, str]] = []  # one inside the other
         self._listed_at = Now(BootNs(0), WallMs(0))
@@ -119,6 +124,7 @@ class Measurer:
         self._resumed = BootNs(0)
         self._stop = threading.Event()
         self._on_measurement: Callable[[Measurement], None] = lambda _: None
+        self._reported: tuple[BootNs, object] = (BootNs(0), None)  # when, and which digests
         self.latest: Measurement | None = None
         self.progress: Progress | None = None
         self.problems: Mapping[str, str] = {}
@@ -127,8 +133,8 @@ class Measurer:
         """Measure until cancelled.
 
         Args:
-            on_measurement: Called in the event loop with each measurement, at least once every few
-                seconds.
+            on_measurement: Called in the event loop with each measurement that has another result,
+                and with an unchanged one every few seconds.
         """
         loop = asyncio.get_running_loop()
         ended: asyncio.Future[None] = loop.create_future()
@@ -147,6 +153,8 @@ class Measurer:
             except Exception as error:  # noqa: BLE001, raised again in the loop
                 with suppress(RuntimeError):  # the event loop is already closed
                     _call_in_loop(loop, failed, error)
+            finally:
+                self._code_lister.close()
 
         threading.Thread(target=work, name="measure", daemon=True).start()
         try:
@@ -158,6 +166,7 @@ class Measurer:
         """Measure everything now, and return the result."""
         self._list_files()
         self._read_pending()
+        self._code_lister.close()
         return self._measurement()
 
     def _measure_until_stopped(self, on_measurement: Callable[[Measurement], None]) -> None:
@@ -173,10 +182,11 @@ class Measurer:
 
     def _list_files(self) -> None:
         self._listed_at = self._clock()
-        for tree in self._trees:
+        self._code_lister.refresh(self._listed_at.boot)
+        for tree in self._trees[1:]:
             tree.refresh()
         self._config.refresh(self._listed_at)
-        for tree in self._trees:
+        for tree in self._trees[1:]:
             self._read_replaced(tree)
         self._publish()
         took_s = (self._clock().boot - self._listed_at.boot) / _NS_PER_S
@@ -190,7 +200,15 @@ class Measurer:
         # say that the code has no digest.
         if self.latest is not None or not self._code.pending:
             self.latest = self._measurement()
-            self._on_measurement(self.latest)
+            self._report(self.latest)
+
+    def _report(self, latest: Measurement) -> None:
+        result = (latest.code_sha256, latest.config_sha256, latest.models)
+        quiet_s = min(QUIET_POLLS * POLL_S, self._plan.period_ms / 1000 / 4)
+        reported_at, reported = self._reported
+        if result != reported or latest.measured.boot - reported_at >= quiet_s * _NS_PER_S:
+            self._reported = (latest.measured.boot, result)
+            self._on_measurement(latest)
 
     def _measurement(self) -> Measurement:
         took_ns = sum(tree.took_ns for tree in self._trees)
@@ -217,6 +235,8 @@ class Measurer:
 
     def _read_pending(self, below_bytes: int | None = None) -> None:
         """Read the files without a digest: first the code, then the others by size."""
+        if self._code.pending:
+            self._read_small_code(self._code.pending)
         wanted = [
             (tree is not self._code, tree.stamps[name].size, number, name)
             for number, tree in enumerate(self._trees)
@@ -235,6 +255,8 @@ class Measurer:
 
     def _read_overdue(self) -> None:
         now, period_ns = self._clock().boot, self._plan.period_ms * NS_PER_MS
+        if overdue := self._code.overdue(now, period_ns):
+            self._read_small_code(overdue)
         for tree in self._trees:
             for name in tree.overdue(now, period_ns):
                 if name in tree.stamps:
@@ -242,6 +264,20 @@ class Measurer:
                         tree, name, in_between=None, pauses=not _is_small_volume_file(tree, name)
                     )
                     self._read_pending()
+
+    def _read_small_code(self, names: Iterable[str]) -> None:
+        """Read files of the code. Large ones, and those with a problem, are left to `_read`."""
+        code, began, digests = self._code, self._clock(), {}
+        root = str(code.files.root)
+        for name in names:
+            stamp = code.stamps[name]
+            if stamp.size < SLICE_BYTES and (
+                sha256 := file_digests.digest_small_file(f"{root}/{name}", stamp)
+            ):
+                digests[name] = sha256
+        code.learn_all(digests, began, self._clock())
+        if digests and not code.pending:
+            self._publish()
 
     def _read(
         self, tree: MeasuredTree, name: str, *, in_between: int | None, pauses: bool = True
