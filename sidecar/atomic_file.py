@@ -122,7 +122,7 @@ class AlternatingFile:
             if _renameat2(folder, self._spare, folder, self._name, _EXCHANGE) != 0:
                 self._can_exchange = ctypes.get_errno() in {errno.ENOENT, *NO_SPACE}
                 return False
-            os.fsync(folder)
+            sync(folder)
         finally:
             os.close(folder)
         return True
@@ -142,7 +142,7 @@ class AlternatingFile:
                 os.ftruncate(descriptor, len(body))
             if status.st_size != len(body):
                 allocate(descriptor, len(body) + MARGIN_BYTES)
-            os.fdatasync(descriptor)
+            sync_data(descriptor)
         except OSError as error:
             if error.errno not in NO_SPACE:
                 raise

@@ -23,7 +23,10 @@ ABSENT = {
     "socket": "TCP_(KEEPIDLE|USER_TIMEOUT|QUICKACK|CORK|INFO)|SO_PEERCRED|SOCK_(CLOEXEC|NONBLOCK)"
     "|AF_NETLINK",
 }
-ABSENT_IN_LIBC = {"fallocate", "posix_fallocate", "memfd_create", "prctl", "unshare", "setns"}
+ABSENT_IN_LIBC = {
+    "fallocate", "posix_fallocate", "memfd_create", "prctl", "unshare", "setns", "renameat2",
+    "inotify_init1",
+}  # fmt: skip
 
 for module_name, pattern in ABSENT.items():
     module = importlib.import_module(module_name)
