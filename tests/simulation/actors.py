@@ -6,7 +6,9 @@ commands, for example between a store and its result.
 """
 
 from collections import Counter
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from sidecar.core.decision import gate
@@ -32,6 +34,8 @@ from tests.simulation.look import Look
 from tests.simulation.machine import Machine
 from tests.simulation.network import Network
 from tests.simulation.promise import Promise
+from tests.simulation.rounds import short_beats
+from tests.simulation.rounds.connection import Connection, Result, as_old_sidecar_reads, asks_again
 from tests.simulation.scenario import Scenario
 from tests.simulation.seen import Seen, Sent
 from tests.simulation.truth import Made, Truth
@@ -86,10 +90,9 @@ class SimulatedSidecar(Machine):
         self._network = network
         self._setting = config
         self._truth = truth
-        self._wake = 0
+        self._timers: Counter[str] = Counter()  # how often each has been set
         self._drawn = b""  # the latest nonce
-        self._owed: dict[PeerId, ev.ReadPeer] = {}
-        self._glances: set[PeerId] = set()
+        self._connections: dict[PeerId, Connection] = {}
         self._gate = Gate()
         self._follower: Follower
         self._handled: Sent  # of the event under way
@@ -122,7 +125,10 @@ class SimulatedSidecar(Machine):
         self._life += 1
         self.seen.restarted(stored, (self.name, self._life), trust)
         self.up = True
-        self._owed, self._glances = {}, set()
+        self._connections = {
+            peer: Connection(self._on_result, partial(self._now_or_later, self._life))
+            for peer in self._setting.peers
+        }
         self._gate = Gate()
         self._follower = make_follower(trust, self._named(self._setting), stored)
         self.troubled_ns = self._world.now_ns
@@ -228,12 +234,9 @@ class SimulatedSidecar(Machine):
             case ev.ReadPeer():
                 self._read(command)
             case ev.WakeAfter(delay_ms=delay_ms):
-                self._wake += 1
-                this = self._wake
-                self._later(
-                    delay_ms * NS_PER_MS,
-                    lambda: self._feed(self._due()) if this == self._wake else None,
-                )
+                self._set_timer("round", delay_ms, self._due)
+            case ev.CheckAfter(delay_ms=delay_ms):
+                self._set_timer("check", delay_ms, ev.CheckDue)
             case ev.Store():
                 self.seen.storing_round = max(self.seen.sent, default=0)
                 self._store(command, self._stored)
@@ -253,6 +256,14 @@ class SimulatedSidecar(Machine):
             case ev.LifecycleTrace():
                 pass
 
+    def _set_timer(self, name: str, delay_ms: int, event: Callable[[], ev.Event]) -> None:
+        self._timers[name] += 1
+        this = self._timers[name]
+        self._later(
+            delay_ms * NS_PER_MS,
+            lambda: self._feed(event()) if this == self._timers[name] else None,
+        )
+
     def _stored(self, answer: ev.Stored | ev.StoreFailed) -> None:
         if isinstance(answer, ev.Stored) and self.disk is not None:
             version = checkers.stored_version(self.disk)
@@ -260,49 +271,34 @@ class SimulatedSidecar(Machine):
         self._feed(answer)
 
     def _read(self, want: ev.ReadPeer) -> None:
-        if want.round == GLANCE:
-            self._glance(want)
-            return
-        self.seen.sent.setdefault(want.round, self._handled)
-        self._owed[want.peer] = want
+        if want.round != GLANCE:
+            self.seen.sent.setdefault(want.round, self._handled)
+        connection = self._connections[want.peer]
+        read = connection.send(want)
 
         def answered(reply: ev.PeerReplied) -> None:
-            if self._owed.get(want.peer) is not want:
+            if read.result is None:
+                connection.end(read, as_old_sidecar_reads(reply) if self.is_old else reply)
+            elif want.round not in (GLANCE, max(self.seen.sent)):
                 # The real client never delivers a late reply. The follower is tested with one
                 # where it can tell, which is after the round.
-                if want.round != max(self.seen.sent):
-                    self._feed(reply)
-                return
-            del self._owed[want.peer]
-            commands = self._handle(replace(reply, writes_denied=False) if self.is_old else reply)
-            if any(isinstance(item, ev.ReadPeer) and item.hashes for item in commands):
-                # The peer is asked again, and only the orders of this reply count.
-                self.seen.ordered(self._truth, reply.values.get(self._truth.halts_key, ()))
+                self._feed(reply)
+
+        def failed(kind: str) -> None:
+            if read.result is None:
+                connection.end(read, ev.PeerFailed(want.peer, want.round, kind))
+
+        self._network.read(self.name, want, self._alive(answered), self._alive(failed))
+
+    def _on_result(self, result: Result) -> None:
+        commands = self._handle(result)
+        if isinstance(result, ev.PeerReplied):
+            found = short_beats.as_whole(result.values, self._truth.wholes)
+            if result.round == GLANCE or asks_again(result, commands):
+                self.seen.ordered(self._truth, found.get(self._truth.halts_key, ()))
             else:
-                self.seen.shown(self._truth, want.round, want.peer, reply.values, self._is_live)
-            self._carry_out(commands, self._execute, self._check)
-
-        def failed(kind: str) -> None:
-            if self._owed.get(want.peer) is want:
-                del self._owed[want.peer]
-                self._feed(ev.PeerFailed(want.peer, want.round, kind))
-
-        self._network.read(self.name, want, self._alive(answered), self._alive(failed))
-
-    def _glance(self, want: ev.ReadPeer) -> None:
-        self._glances.add(want.peer)
-
-        def answered(reply: ev.PeerReplied) -> None:
-            if want.peer in self._glances:
-                self._glances.discard(want.peer)
-                self.seen.ordered(self._truth, reply.values.get(self._truth.halts_key, ()))
-            self._feed(reply)
-
-        def failed(kind: str) -> None:
-            self._glances.discard(want.peer)
-            self._feed(ev.PeerFailed(want.peer, GLANCE, kind))
-
-        self._network.read(self.name, want, self._alive(answered), self._alive(failed))
+                self.seen.shown(self._truth, result.round, result.peer, found, self._is_live)
+        self._carry_out(commands, self._execute, self._check)
 
     def _is_live(self, beat: Beat) -> bool:
         return self.seen.is_live(beat, self._scenario, self.clocks.now())

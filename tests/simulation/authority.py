@@ -39,6 +39,8 @@ from tests.simulation.machine import Machine
 from tests.simulation.network import Network
 from tests.simulation.peers import PROOF, SimulatedPeer
 from tests.simulation.pods import commands
+from tests.simulation.rounds import short_beats
+from tests.simulation.rounds.checkers import b2_both_forms_agree
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
@@ -65,6 +67,7 @@ class SimulatedAuthority(Machine):
         self.number = number
         self.is_old = number <= scenario.old_authorities and not standby
         self.stopped = False
+        self._writes_short_beats = not self.is_old
         self.signed_ns: list[int] = []  # when this process signed its beats
         self.beat_built: Callable[[SimulatedAuthority], None] = lambda _: None
         self._signer = builders.signer(Role.BEAT, number)
@@ -144,6 +147,12 @@ class SimulatedAuthority(Machine):
         self.disk, self.torn, self._history = None, False, []
         self._say(f"gets key {signer.key_id[:8]}")
         self._restart()
+
+    def change_version(self) -> None:
+        """Stop or begin to write short beats, as if another version took over without a gap."""
+        if not self.is_old:
+            self._writes_short_beats = not self._writes_short_beats
+            self._say(f"writes {'also short' if self._writes_short_beats else 'only whole'} beats")
 
     def step_clock(self) -> None:
         """Set its wall clock, if the scenario permits any time."""
@@ -251,9 +260,15 @@ class SimulatedAuthority(Machine):
                     proof = report.parse_proof(raw)
                     self._truth.proofs[raw] = (proof.beat, proof.report)
 
+        b2_both_forms_agree(self.name, want.commands)
+        lines = list(want.commands)
+        if not self._writes_short_beats:  # version 0.1.0 also sends a hint with each beat
+            lines = [line for line in lines if short_beats.SHORT not in str(line[1])]
+            lines += [("PUBLISH", "", "") for line in lines if short_beats.BEAT in str(line[1])]
+
         def change(peer: SimulatedPeer) -> None:
             user = self._network.user(self.name, peer.name)
-            for line in want.commands:
+            for line in lines:
                 commands.expect_accepted(peer, user, line, self.name)
 
         wrote = self._alive(self._feed)

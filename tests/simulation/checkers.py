@@ -1,8 +1,9 @@
 """Check the invariants: one function for each, called after every event of a sidecar.
 
 I and S concern one sidecar, R6 is rule 6 of the follower, A concerns an authority before it signs,
-and L the recovery at the end. N, W and I20 are in `fresh.py`, T is in `succession.py`, and F, O
-and P are in `pods/isolation.py`. Invariants of sockets, files and processes are tested elsewhere:
+and L the recovery at the end. N, W and I20 are in `fresh.py`, T is in `succession.py`, B is in
+`rounds/checkers.py`, and F, O and P are in `pods/isolation.py`. Invariants of sockets, files and
+processes are tested elsewhere:
 
 I1 I2 I3 I4 I5 S1 S4 S5 S8 S9 L1   here; S2 is I2 with I5, S3 is I3
 I6  a record names the lease       tests/audit/write/test_recorder.py
@@ -47,6 +48,7 @@ from sidecar.core.request.head import RequestHead
 from tests.simulation import fresh, succession
 from tests.simulation.look import Look, ViolationError, violated
 from tests.simulation.machine import Machine
+from tests.simulation.rounds.checkers import b1_stored_beats_were_signed
 from tests.simulation.scenario import Scenario
 from tests.simulation.truth import WHOLE, Truth
 
@@ -289,6 +291,7 @@ def s9_stored_before_published(look: Look, lease: Lease) -> None:
         violated("S9", f"{look.name} publishes a lease before anything is stored")
     if stored.epoch.seq < lease.epoch_seq or mark.seq < lease.beat.seq:
         violated("S9", f"{look.name} publishes a lease above its stored marks")
+    b1_stored_beats_were_signed(look, stored)
 
 
 def stored_version(disk: bytes) -> int:

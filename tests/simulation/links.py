@@ -7,6 +7,8 @@ up the limit, and no dropped connection is restored. The simulation has to notic
 The connector itself (`sidecar/sync/redis_connector.py`) does I/O and is tested with real sockets.
 """
 
+from collections import Counter
+
 from sidecar.core.lease.quorum import PeerId
 
 Link = tuple[str, PeerId]
@@ -25,11 +27,21 @@ class Links:
     def __init__(self) -> None:
         self.hanging: dict[PeerId, int] = {}
         self._dropped: set[Link] = set()
+        self._closed: Counter[Link] = Counter()
         self._looking: dict[str, list[int]] = {}  # process -> until when its places are taken
 
     def drop(self, node: str, peer: PeerId) -> None:
         """Drop a connection. The next message needs a new one."""
         self._dropped.add((node, peer))
+        self.close(node, peer)
+
+    def close(self, node: str, peer: PeerId) -> None:
+        """Close a connection. The next message opens a new one to the same address."""
+        self._closed[node, peer] += 1
+
+    def closed(self, node: str, peer: PeerId) -> int:
+        """Return how many connections between the two were closed or dropped."""
+        return self._closed[node, peer]
 
     def connected(self, node: str, peer: PeerId, now_ns: int) -> bool:
         """Return whether a message can be sent, or a DNS lookup is pending."""

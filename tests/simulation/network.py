@@ -38,6 +38,7 @@ class Network:
         users: Such a pair -> name of the account, if it is not that of authorities.
         troubled_ns: Such a pair -> true time of the last message between them that was lost, late
             or stale.
+        slow_ns: Such a pair -> true time of the last reply that took more than half a timeout.
     """
 
     def __init__(self, world: World, scenario: Scenario, peers: tuple[SimulatedPeer, ...]) -> None:
@@ -50,6 +51,8 @@ class Network:
         self.links = Links()
         self.users: dict[tuple[str, PeerId], str] = {}
         self.troubled_ns: dict[tuple[str, PeerId], int] = {}
+        self.slow_ns: dict[tuple[str, PeerId], int] = {}
+        self._arrives_ns: dict[tuple[str, PeerId, int], int] = {}  # the last read on a connection
 
     def user(self, node: str, peer: PeerId) -> str:
         """Return the name of the account that a process uses on a peer."""
@@ -83,12 +86,21 @@ class Network:
             replies = [commands.answer(there, user, line, node) for line in want.writes]
             faults = [reply.fault for reply in replies if isinstance(reply, Refusal)]
             stale = self._is_stale(node, there.name)
+            counted = commands.countable(there, user, want.lengths)
+            hashes = tuple(dict.fromkeys((*want.hashes, *counted)))
             if there.lie and not node.startswith("authority"):
-                found = there.misstate((*want.before_writes, *strings), want.hashes, rng)
+                found = there.misstate((*want.before_writes, *strings), hashes, rng)
             else:
-                found = before | there.get(strings, want.hashes, rng, stale=stale)
+                found = before | there.get(strings, hashes, rng, stale=stale)
+            lengths = {key: len(found.get(key, ())) for key in counted}
+            for key in counted:
+                if key not in want.hashes:
+                    found.pop(key, None)
+            connection = 1 + there.restarts + self.links.closed(node, there.name)
             is_denied = PeerFault.DENIED in faults
-            return PeerReplied(want.peer, want.round, found, not faults, is_denied)
+            return PeerReplied(
+                want.peer, want.round, found, not faults, is_denied, lengths, connection
+            )
 
         self._exchange(node, want.peer, ask, answered, failed)
 
@@ -126,7 +138,11 @@ class Network:
         if not self.links.connected(node, peer, world.now_ns):
             self._unconnected(node, peer, failed)
             return
-        going_ns = self._delay()
+        going_ns, sent_ns = self._delay(), world.now_ns
+        if node.startswith("sidecar"):  # it has one connection, so no read overtakes another
+            link = (node, peer, self.links.closed(node, peer))
+            going_ns = max(going_ns, self._arrives_ns.get(link, 0) - sent_ns)
+            self._arrives_ns[link] = sent_ns + going_ns
         in_time = self._timer(node, peer, failed)
 
         def arrive() -> None:
@@ -136,6 +152,8 @@ class Network:
             reply = ask(there)
             coming_ns = self._delay()
             in_time(coming_ns)
+            if 2 * (going_ns + coming_ns) > self._timeout_ns:
+                self.slow_ns[node, peer] = sent_ns + going_ns + coming_ns
             world.after(coming_ns, lambda: back(reply))
 
         def back(reply: T) -> None:
@@ -213,6 +231,7 @@ class Network:
             if takes_ns is not None and world.now_ns + takes_ns < end_ns:
                 return True
             self.troubled_ns[node, peer] = end_ns
+            world.at(end_ns, lambda: self.links.close(node, peer))
             world.at(end_ns, lambda: failed("timeout"))
             return False
 

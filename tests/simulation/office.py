@@ -146,7 +146,15 @@ class Office:
             peer.put_field(truth.halts_key, field, order.raw)
             peer.published(peer.name)
 
-        self.publish(change)
+        rng, peers = self._world.rng, list(self._network.peers.values())
+        if self._network.faulty and self._scenario.few_copies:
+            peers = rng.sample(peers, truth.trust.body.quorum.w)
+        if self._network.faulty and self._scenario.order_loss_rate:
+            for peer in peers:
+                if rng.random() < self._scenario.order_loss_rate:
+                    self._world.say(peer.name, "crashes and loses an order")
+                    peer.lose_newest(truth.halts_key)
+        self.publish(change, peers)
 
     def twin(self) -> None:
         """Sign another beat with a used number and a copied key of an authority.
@@ -168,7 +176,7 @@ class Office:
         self._truth.beat_signed(raw, self._world.now_ns, own=False, covers=covers)
         peer = rng.choice(list(self._network.peers.values()))
         self._world.say("office", f"a twin of beat {first.seq} at {peer.name}")
-        peer.put(redis_keys.beat_key(self._truth.trust.domain, first.body.issuer), raw)
+        peer.put_beat(redis_keys.beat_key(self._truth.trust.domain, first.body.issuer), raw)
 
     @property
     def _keys(self) -> dict[str, FileSigner]:
@@ -184,10 +192,12 @@ class Office:
             for peer in self._network.peers.values():
                 self._until_taken(peer, change)
 
-    def publish(self, change: Callable[[SimulatedPeer], None]) -> None:
-        """Write to all peers, and retry until each has accepted."""
+    def publish(
+        self, change: Callable[[SimulatedPeer], None], peers: Sequence[SimulatedPeer] = ()
+    ) -> None:
+        """Write to some or all peers, and retry until each has accepted."""
         self._published.append(change)
-        for peer in self._network.peers.values():
+        for peer in peers or self._network.peers.values():
             self._until_taken(peer, change)
 
     def _until_taken(self, peer: SimulatedPeer, change: Callable[[SimulatedPeer], None]) -> None:

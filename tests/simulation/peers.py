@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
+from tests.simulation.rounds import short_beats
 from tests.simulation.world import World
 
 if TYPE_CHECKING:
@@ -38,8 +39,20 @@ class Library:
             known.append(raw)
 
     def forge(self, key: str, raw: bytes) -> None:
-        """Add a forged value."""
+        """Add a forged value, and for a beat also its short form."""
         self.forged.setdefault(key, []).append(raw)
+        if short_beats.BEAT in key:
+            self.forge(short_beats.short_key(key), short_beats.shorten(raw))
+
+    def false_short_beat(self, key: str, rng: Random) -> bytes | None:
+        """Return a short beat that is old, damaged, forged or of another issuer, or none."""
+        known = self.by_key.get(key)
+        if not known:
+            return None
+        foreign = [raws[-1] for name, raws in self.by_key.items() if short_beats.SHORT in name]
+        damaged = short_beats.damage(known[-1], rng)
+        forged = self.forged.get(key, known)[-1]
+        return rng.choice((rng.choice(known), damaged, damaged, forged, rng.choice(foreign), None))
 
     def lie(self, kind: str, key: str, rng: Random) -> bytes | None:
         """Return a false value for a key, or None for a missing one."""
@@ -76,6 +89,7 @@ class SimulatedPeer:
     Attributes:
         lie: How it lies to readers now, or nothing.
         raided: Whether a thief has write access to it.
+        restarts: How often all its connections have ended.
         troubled_ns: True time at which it last lost something or stopped lying, -1 for never.
         published: Told of each message on the channel.
         order_stored: Told of each value that is added to the hash of halts.
@@ -88,6 +102,7 @@ class SimulatedPeer:
         self.world = world
         self.lie = ""
         self.raided = False
+        self.restarts = 0
         self.troubled_ns = -1
         self.published: Callable[[PeerId], None] = lambda _: None
         self.order_stored: Callable[[PeerId, bytes], None] = lambda *_: None
@@ -104,6 +119,12 @@ class SimulatedPeer:
         known = self._strings.setdefault(key, [])
         known.append(raw)
         del known[:-MEMORY]
+
+    def put_beat(self, key: str, raw: bytes) -> None:
+        """SET a beat that somebody else has signed with the key, mostly also in the short form."""
+        self.put(key, raw)
+        if self.world.rng.random() < 0.8:
+            self.put(short_beats.short_key(key), short_beats.shorten(raw))
 
     def put_field(self, key: str, field: str, raw: bytes) -> None:
         """HSET. The field is stored under a name of its own as well, for reading it alone."""
@@ -160,11 +181,26 @@ class SimulatedPeer:
         return list(self._hashes.get(key, {}).values())
 
     def wipe(self, now_ns: int) -> None:
-        """FLUSHALL, or a restart without persistence."""
+        """Restart without persistence."""
         self.troubled_ns = now_ns
+        self.restarts += 1
         self._strings.clear()
         self._hashes.clear()
         self._expires_ns.clear()
+
+    def lose_newest(self, key: str) -> None:
+        """Crash, and come back without the newest field of a hash, which was not on the disk."""
+        self.troubled_ns = self.world.now_ns
+        self.restarts += 1
+        for field in tuple(self.fields(key))[-1:]:
+            self.drop_field(key, field)
+
+    def begin_lie(self, lie: str) -> None:
+        """Lie in another way, or not at all. Another server takes the place of one that lied."""
+        if self.lie:
+            self.troubled_ns = self.world.now_ns
+            self.restarts += 1
+        self.lie = lie
 
     def tamper(self, key: str, raw: bytes | None) -> None:
         """Change a value directly; None deletes it."""
@@ -201,6 +237,12 @@ class SimulatedPeer:
             return {key: values for key, values in honest.items() if TRUST not in key}
         if self.lie == "hide-orders":  # never drawn; a planted bug needs it
             return self.get(strings, (), rng, stale=False)
+        if self.lie == "short-beats":
+            honest = self.get(strings, hashes, rng, stale=False)
+            for key in (key for key in strings if short_beats.SHORT in key):
+                said = self._library.false_short_beat(key, rng)
+                honest[key] = () if said is None else (said,)
+            return honest
         if self.lie == "cover":
             honest = self.get(strings, hashes, rng, stale=False)
             claims = self._library.forged

@@ -269,6 +269,7 @@ class Stage:
             (scenario.drop_every_ms, self._drop),
             (scenario.unnamed_every_ms, self._hide_a_name),
             (scenario.accounts == "moving" and scenario.move_every_ms, self._rollout.move),
+            (scenario.downgrade_every_ms, lambda: rng.choice(self._authorities).change_version()),
             (scenario.evict_every_ms, lambda: rng.choice(self._peers).evict()),
         ):
             if mean_ms:
@@ -351,9 +352,7 @@ class Stage:
         rng, scenario = self._world.rng, self._scenario
         chosen = rng.sample(self._peers, scenario.liars) if rng.random() < 0.7 else []
         for peer in self._peers:
-            if peer.lie:
-                peer.troubled_ns = self._world.now_ns
-            peer.lie = scenario.lie if peer in chosen else ""
+            peer.begin_lie(scenario.lie if peer in chosen else "")
         self._world.say("peers", f"liars: {[peer.name for peer in chosen]}")
 
     def _clear(self) -> None:
@@ -379,6 +378,7 @@ class Stage:
         for peer in self._peers:
             peer.lie, peer.raided = "", False
             peer.troubled_ns = self._world.now_ns
+            peer.restarts += 1
         self._root.recover()
         self._root.hand_over()
         for authority in self._authorities:

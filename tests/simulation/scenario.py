@@ -19,6 +19,8 @@ FRESHNESS: tuple[Freshness, ...] = ("clock", "nonce", "both")
 ROTATED = ("beat", "epoch", "root", "halt", "any")
 ACCOUNTS = ("none", "first", "shared", "both", "service", "moving")
 HOSTILE = ("junk", "large", "invented", "replay", "false", "mixed")
+TTLS_MS = (1000, 2000, 3000)
+LONG_MS = 65_000
 CUTS = ("one", "minority", "majority", "authority", "all")
 
 
@@ -106,6 +108,10 @@ class Scenario:
     hostile_neighbour: bool  # whether it belongs to the service of the other pods
     accomplice: bool
     instances_max: int  # that an authority holds; 0 for the real limit
+    # order checks and short beats; see `_rounds`
+    few_copies: bool  # whether operators write an order to only `w` peers
+    order_loss_rate: float  # how often a peer crashes and loses an order before it takes the next
+    downgrade_every_ms: int  # an authority stops or begins to write short beats
 
     def options(self) -> dict[str, Any]:
         """Return all options without the seed."""
@@ -116,11 +122,12 @@ class Scenario:
         return [f"{item.name:<24} {getattr(self, item.name)}" for item in fields(self)]
 
 
-# A fleet of one version without accounts. With these options a seed is drawn as it was before them.
+# A fleet of one version without accounts.
 PLAIN: dict[str, Any] = {
     "accounts": "none", "move_every_ms": 0, "evict_every_ms": 0, "old_sidecars": 0,
     "old_authorities": 0, "hostile": "mixed", "hostile_every_ms": 0, "hostile_neighbour": False,
-    "accomplice": False, "instances_max": 0,
+    "accomplice": False, "instances_max": 0, "few_copies": False, "order_loss_rate": 0.0,
+    "downgrade_every_ms": 0,
 }  # fmt: skip
 
 # A small world in which nothing goes wrong: what planted bugs and shrunken failures start from.
@@ -177,7 +184,7 @@ def draw(seed: int, rng: Random, **fixed: Any) -> Scenario:
         rng: Fresh from the seed; it goes on to drive the run.
         fixed: Options that are not to be drawn, for a test that is about them.
     """
-    ttl_ms = rng.choice((1000, 2000, 3000))
+    ttl_ms = rng.choice(TTLS_MS)
     peers = rng.choice((3, 3, 5))
 
     def sometimes(value: Any, rate: float = 0.5) -> Any:
@@ -248,6 +255,7 @@ def draw(seed: int, rng: Random, **fixed: Any) -> Scenario:
         **_later(seed, ttl_ms, freshness),
         **_pods(seed, ttl_ms),
     }
+    options |= _rounds(seed, options)
     unknown = fixed.keys() - options.keys()
     assert not unknown, f"no such option: {sorted(unknown)}"
     return Scenario(**(options | fixed))
@@ -283,3 +291,20 @@ def _pods(seed: int, ttl_ms: int) -> dict[str, Any]:
         "accomplice": rng.random() < 0.5,
         "instances_max": rng.choice((0, 8)),
     }
+
+
+def _rounds(seed: int, drawn: dict[str, Any]) -> dict[str, Any]:
+    """Draw what concerns order checks, short beats and the age of reports, also separately."""
+    rng, ttl_ms = Random(f"rounds {seed}"), drawn["ttl_ms"]
+    options = {
+        "few_copies": rng.random() < 0.5,
+        "order_loss_rate": rng.choice((0.0, 0.0, 0.3)),
+        "downgrade_every_ms": 2 * ttl_ms if rng.random() < 0.25 else 0,
+    }
+    if rng.random() < 0.3:  # several checks from one beat to the next
+        options["poll_ms"] = ttl_ms // 24
+    if rng.random() < 0.2:
+        options["lie"] = "short-beats"
+    if rng.random() < 0.1 and ttl_ms == max(TTLS_MS):  # reports become due by their age
+        options["faults_ms"] = LONG_MS
+    return options

@@ -133,7 +133,8 @@ class Thief:
             covers=[item.sha256 for item in reports],
         )
         self._prove(reports, issuer, signed.beat.sha256)
-        self._leave(redis_keys.beat_key(truth.trust.domain, issuer), raw)
+        for peer in self._some():
+            peer.put_beat(redis_keys.beat_key(truth.trust.domain, issuer), raw)
 
     def _number(self, issuer: str) -> int:
         """Return a newer number; once, one that is far higher than the authority can reach."""
@@ -244,10 +245,6 @@ class Thief:
             for key in rng.sample(keys, min(len(keys), rng.randint(1, 4))):
                 peer.tamper(key, self._library.lie("mixed", key, rng))
         self._world.say("thief", f"raids {self._scenario.raided} peers")
-
-    def _leave(self, key: str, raw: bytes) -> None:
-        for peer in self._some():
-            peer.put(key, raw)
 
     def _some(self) -> list[SimulatedPeer]:
         rng = self._world.rng

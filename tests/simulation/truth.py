@@ -19,6 +19,7 @@ from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from tests import builders
+from tests.simulation.rounds import short_beats
 
 if TYPE_CHECKING:
     from sidecar.signer import FileSigner
@@ -106,6 +107,7 @@ class Truth:
         self.ever = {role: list(keys) for role, keys in self.held.items()}
         self.beats: dict[str, SignedBeat] = {}
         self.beats_by_raw: dict[bytes, SignedBeat] = {}
+        self.wholes: dict[bytes, bytes] = {}  # short form of a beat -> its envelope
         self.vouched: dict[Named, dict[str, tuple[int, int]]] = {}
         self.epochs: dict[int, Epoch] = {}
         self.by_sha: dict[str, Epoch] = {}
@@ -165,6 +167,7 @@ class Truth:
         )
         signed = SignedBeat(made, now_ns, max(now_ns, dated_ns), own, frozenset(covers))
         self.beats[made.sha256] = self.beats_by_raw[raw] = signed
+        self.wholes[short_beats.shorten(raw)] = raw
         self.stolen = self.stolen or not own
         if own:
             self.numbers.add((made.issuer, made.seq))

@@ -87,6 +87,11 @@ def check_reads(peer: SimulatedPeer, user: str, want: ReadPeer) -> None:
             assert _permits(peer, user, name, (key,)), f"the account {user} refuses {name} {key}"
 
 
+def countable(peer: SimulatedPeer, user: str, keys: tuple[str, ...]) -> list[str]:
+    """Return the hashes whose length an account may ask for. A refusal does not fail a read."""
+    return [key for key in keys if _permits(peer, user, "HLEN", (key,))]
+
+
 def _permits(peer: SimulatedPeer, user: str, name: str, keys: tuple[str, ...]) -> bool:
     return peer.accounts is None or (
         user in peer.accounts and peer.accounts[user].permits(name, keys)

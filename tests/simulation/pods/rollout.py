@@ -94,6 +94,7 @@ class Rollout:
     def _log_in(self, sidecar: Machine, peer: PeerId, user: str) -> None:
         link, scenario = (sidecar.name, peer), self._scenario
         self._network.users[link] = user
+        self._network.links.close(*link)
         self._world.say(sidecar.name, f"uses the account {user} on {peer}")
         if scenario.old_sidecars or scenario.old_authorities:  # others need no time to change
             troubled_ns = self._network.troubled_ns
