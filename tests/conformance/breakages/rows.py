@@ -169,7 +169,7 @@ BREAKAGES = (
     Breakage("consistent_state", "lease-missing", "running with lease None",
              "telemetry/state.py", "_lease(snapshot.lease, now)", "None"),
     Breakage("available_status", "probe-missing", "/livez answered 404",
-             "telemetry/status_port.py", '("/livez", livez),', ""),
+             "telemetry/status_port.py", '"/livez": livez, ', ""),
     Breakage("unrouted_request", "code-missing", "another code",
              "fence/protocols.py", '"code": error.code, "param"', '"code": None, "param"'),
     Breakage("refused_methods", "trace-accepted", "TRACE got 403",
