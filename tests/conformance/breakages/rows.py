@@ -50,7 +50,7 @@ SUBTLE = (
              "return str(error)\n        return OK", "pass\n        return OK"),
     Breakage("announced_beats", "not-announced", "no beat is announced",
              "core/issuer/beat_builder.py",
-             '("PUBLISH", redis_keys.push_channel(body.domain), b""),', ""),
+             '(*writes, ("PUBLISH", redis_keys.push_channel(body.domain), b""))', "writes"),
     Breakage("new_epoch", "authority-5s-late", "beats late",
              "core/issuer/next_epoch.py", "now < opened.predicate.not_before",
              'opened.predicate.activation.mode == "immediate" and opened.seq > 1 '
