@@ -8,7 +8,8 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-SILENT_MIN_MS = 1_000  # no sidecar is called silent sooner after its last report
+SILENT_MIN_MS = 1_000  # no sidecar is called silent sooner after its last sign of life
+SILENT_AFTER = "silent-after-ms"
 NAMES_MAX = 16  # peers, authorities or sinks in one report, so that it stays below its size limit
 
 # Results of `epochgate_requests_total` for which the client got an error response of the sidecar.
@@ -54,8 +55,8 @@ class GateFigures:
     """What a sidecar reports besides its state and its reasons.
 
     Attributes:
-        silent_after_ms: Time without a new report after which the sidecar no longer works; 0 if the
-            report does not say.
+        silent_after_ms: Time without a new report or nonce entry after which the sidecar no longer
+            works; 0 if the report does not say.
         recent: The latest requests under the present rules, or None if the report does not say.
         recent_ms: The time in which these requests ended.
         clock_ahead_ms: How far its clock is ahead of the closest authority, or None if unknown.
@@ -86,7 +87,7 @@ class GateFigures:
 def encode(figures: GateFigures) -> dict[str, int]:
     """Return the counters for a report."""
     numbers = {
-        "silent-after-ms": figures.silent_after_ms, "recent-ms": figures.recent_ms,
+        SILENT_AFTER: figures.silent_after_ms, "recent-ms": figures.recent_ms,
         "clock-wrong": int(figures.is_clock_wrong), "workers": figures.workers,
         "failing-workers": figures.failing_workers, "no-follower": int(not figures.has_follower),
     }  # fmt: skip
@@ -113,7 +114,7 @@ def decode(counters: Mapping[str, int]) -> GateFigures:
         recent = Traffic(requests, min(requests, counters.get("recent-denied", 0)))
     behind_ms = counters.get("clock-behind-ms")
     return GateFigures(
-        silent_after_ms=counters.get("silent-after-ms", 0),
+        silent_after_ms=counters.get(SILENT_AFTER, 0),
         recent=recent,
         recent_ms=counters.get("recent-ms", 0),
         clock_ahead_ms=counters.get("clock-ahead-ms") if behind_ms is None else -behind_ms,

@@ -2,14 +2,18 @@
 
 Rules:
 
-* There is at most one new report for each poll interval, however many rounds hints start. A report
-  must still be remembered when its beat arrives, even if a peer sends hints without end. Only
-  the first report of a sidecar that shuts down is made at once, because it may be the last one.
+* There is at most one new nonce entry for each poll interval, however many rounds hints start. It
+  must still be remembered when its beat arrives, even if a peer sends hints without end. Only an
+  urgent change in the pod's own keys and the first report of a shutdown don't wait.
+* While any peer takes the shared way, or a beat covers a report without a nonce entry, each entry
+  has a new report. Otherwise `report_schedule` says when one is due.
+* If the beats of an authority lack the latest report for half a ttl, it is written again.
 * State and reasons are those that clients see, with all local holds. The epoch and the trust
   document don't depend on holds, so a local fault never counts as a divergence in a beat.
-* The clocks are read before a report leaves the process.
-* Each report has a nonce entry with new random bytes. A round without a new report writes the same
-  entry again, and its nonce still counts from when it was drawn.
+* The clocks are read before a report or a nonce leaves the process. A round without a new entry
+  writes the same one again, and its nonce still counts from when it was drawn.
+* A leaf acknowledges a report for the time up to its nonce, but only as long as that report was
+  the newest one. So new nonces with an outdated report don't prevent EG501.
 * A beat covers a report if a Merkle proof, or a group with a leaf of this sidecar, leads to the
   root in the signed beat. Both come from a peer and are used for nothing else.
 * The number of the report that an authority has acknowledged only grows. A lower one is a fault
@@ -18,85 +22,33 @@ Rules:
   unless there is another explanation: the previous process made it, it is too old to be remembered,
   or one peer serves the proof of another sidecar's report.
 * A leaf does not show which report it holds. So after a beat without a leaf of its own, the sidecar
-  reads its report key. The fault is the same if that key holds a report of its instance key that
-  another process has signed while this one was running. No peer can forge that.
+  reads its report key, and also before it replaces an old report. The fault is the same if that key
+  holds a report of its instance key that another process has signed while this one was running. No
+  peer can forge that. Then each round makes a report, so that the other process finds one too.
 """
 
-from collections.abc import Callable
-from dataclasses import dataclass
 from functools import partial
 
-import msgspec
-
 from sidecar.core import canonical
-from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.envelope import KeyId
+from sidecar.core.follower.delivery import report_content
 from sidecar.core.follower.delivery.own_leaves import Cover, OwnLeaves, SentReport, Values
+from sidecar.core.follower.delivery.report_content import Identity, ReportContent
+from sidecar.core.follower.delivery.report_schedule import ReportSchedule
 from sidecar.core.follower.delivery.report_writer import ReportWriter
-from sidecar.core.follower.events import LocalStatus
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.beat import Beat
-from sidecar.core.objects.halt import OrderSet
-from sidecar.core.objects.report import Lifecycle, Measured, ReportBody
-from sidecar.core.objects.trust import Mark, TrustRef
-from sidecar.core.peers import pod_keys, redis_keys
-from sidecar.core.peers.pod_keys import PodKeys
+from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
+
+__all__ = ["Identity", "ReportContent", "Reporter"]
 
 OUTSTANDING_MAX = 256  # remembered reports: far more than are made within a ttl
 BEATS_MAX = 64  # remembered beats that cover a report
-DRILLS_MAX = 8  # challenges of drills in one report
-REASONS_MAX = 32
-
-Sign = Callable[[str, bytes], bytes]  # payload type, payload -> envelope
-
-
-@dataclass(frozen=True, slots=True)
-class Identity:
-    """The identity of this sidecar in its reports.
-
-    Attributes:
-        instance: Name of the sidecar, which ends with the ID of its key.
-        key_id: ID of its key.
-        public: Its public key, 32 bytes in hex.
-        boot_id: 16 random bytes of this process, in hex.
-        service: Name of the upstream service.
-        region: Name of the region.
-        build: Version of this program.
-        sign: Signs with that key.
-    """
-
-    instance: str
-    key_id: KeyId
-    public: str
-    boot_id: str
-    service: str
-    region: str
-    build: str
-    sign: Sign
-
-    def pod_keys(self, domain: str, peer: PeerId) -> PodKeys:
-        """Return the keys that this sidecar writes on a peer with the account of its service."""
-        return PodKeys(domain, self.service, pod_keys.secret_name(self.sign, domain, peer))
-
-
-@dataclass(frozen=True, slots=True)
-class ReportContent:
-    """The content of a report, without the identity of the sidecar.
-
-    Attributes:
-        known_epoch: The epoch to name if the snapshot has none.
-    """
-
-    trust: TrustRef
-    orders: OrderSet
-    snapshot: Snapshot
-    lifecycle: Lifecycle
-    runtime: Measured
-    status: LocalStatus
-    known_epoch: Mark | None = None
+TWIN_MS = 30_000  # each round makes a report for so long after one of another process was found
+DOUBTFUL_ROUNDS = 8  # rounds that read all proofs after a sign of another process
+ONLY_WHEN_DUE = False  # until the readers of reports follow the nonce entries
 
 
 class Reporter:
@@ -105,7 +57,7 @@ class Reporter:
     Args:
         identity: Identity of this sidecar.
         domain: Domain of the fleet.
-        every_ms: Milliseconds from one report to the next.
+        every_ms: Milliseconds from one nonce entry to the next.
         peers: Number of peers.
 
     Attributes:
@@ -116,41 +68,87 @@ class Reporter:
     def __init__(self, identity: Identity, domain: str, every_ms: int, peers: int) -> None:
         self._identity = identity
         self._domain = domain
-        self._every_ms = every_ms
+        self._every_ms = self._first_every_ms = self._pace_ms = every_ms
         self._accusers_needed = min(2, peers)
         self.writer = ReportWriter(domain, identity.instance, partial(identity.pod_keys, domain))
         self.leaves = OwnLeaves(domain, identity.instance)
         self._sent: dict[str, SentReport] = {}  # by digest, oldest first
-        self._prev: str | None = None
+        self._latest: SentReport | None = None
+        self._schedule = ReportSchedule()
         self._is_draining = False
         self._covered: dict[str, Now] = {}  # digest of a beat -> when its nonce was drawn
         # issuer -> its beat that covers an unknown report, and the peers that say so
         self._unknown: dict[str, tuple[str, set[PeerId]]] = {}
         self._acked: dict[str, tuple[int, int]] = {}  # issuer -> numbers of its beat and the report
         self._first_acked: dict[str, int] = {}  # issuer -> its first beat that covered this process
-        self._acked_at: Now | None = None  # when the newest acknowledged report was made
+        self._acked_at: Now | None = None  # until when the authority has known the state
         self._last_missed: dict[tuple[PeerId, str], str] = {}  # last beat without an own leaf
         self._to_inspect: set[PeerId] = set()  # peers on which the own report key is to be read
         self._twin_sent_at: dict[PeerId, int] = {}  # date of another process's last report there
+        self._whole_until = 0  # boot time up to which each round makes a report
+        self._lacking_since: dict[str, int] = {}  # issuer -> date of a beat without latest report
+        self._doubtful_rounds = 0
 
     def make_report(self, nonce: bytes, content: ReportContent, now: Now) -> None:
-        """Make a new report if one is due, and hand it to `writer`.
+        """Hand a new nonce entry to `writer`, and a new report if one is due.
 
         Args:
-            nonce: 32 new random bytes. The first 16 are also the nonce of the entry.
+            nonce: 32 new random bytes. The first 16 are the nonce of the entry.
             content: Content of a new report.
             now: Both clocks.
         """
-        last = self._sent[self._prev].at if self._prev is not None else None
-        is_due = last is None or now.boot - last.boot >= self._every_ms * NS_PER_MS
+        latest, writer = self._latest, self.writer
+        schedule, every_ms = self._schedule, self._every_ms
+        summary = report_content.summarize(content, (writer.counters, self._pace_ms), now)
+        is_due = schedule.is_due(summary, now.boot) or not ONLY_WHEN_DUE
         if not self._is_draining and content.status.is_draining:
             self._is_draining = is_due = True
-        if is_due:
-            self._make_report(nonce, content, now)
+        elif self._is_early(now) and not self._is_urgent(summary.major, now):
+            return
+        entry_nonce = nonce[: fleet_leaves.NONCE_BYTES]
+        self._doubtful_rounds = max(0, self._doubtful_rounds - 1)
+        if latest is None or is_due or writer.needs_whole_reports or now.boot < self._whole_until:
+            if schedule.is_periodic(now.boot):
+                self._to_inspect.update(writer.ways)
+            jitter = int.from_bytes(nonce[-2:]) / 0xFFFF
+            schedule.on_report(summary, now.boot, every_ms, jitter)
+            latest = self._sign_report(nonce, content, now)
+        else:
+            latest.current_at = now
+            writer.set_entry(fleet_leaves.encode_entry(latest.sha256, entry_nonce))
+        self.leaves.add(latest, entry_nonce, now)
+
+    def _is_early(self, now: Now) -> bool:
+        latest = self._latest
+        return latest is not None and now.boot - latest.current_at.boot < self._every_ms * NS_PER_MS
+
+    def _make_whole_reports(self, duration_ms: int) -> None:
+        """Make a new report in each round for some time."""
+        assert self._latest is not None, "proofs are read only after a write"
+        until = self._latest.current_at.boot + duration_ms * NS_PER_MS
+        self._whole_until = max(self._whole_until, until)
+
+    def has_news(self, content: ReportContent, now: Now) -> bool:
+        """Return whether a round should start at once, because it would report a change."""
+        return self._is_urgent(report_content.summarize(content, None, now).major, now)
+
+    def _is_urgent(self, major: object, now: Now) -> bool:
+        if self.writer.needs_whole_reports:
+            return False
+        return self._schedule.is_urgent(major, now.boot, self._every_ms)
+
+    @property
+    def needs_all_proofs(self) -> bool:
+        """Whether another process may use this key. It takes several peers to find out."""
+        return self._doubtful_rounds > 0
 
     def set_interval(self, every_ms: int) -> None:
-        """Change the interval of reports."""
+        """Change the interval of nonce entries."""
         self._every_ms = every_ms
+
+    def set_pace(self, pause_ms: int) -> None:
+        """Take the longest pause between two rounds. Reports tell their readers to wait for it."""
+        self._pace_ms = pause_ms
 
     def proof_fields(self, peer: PeerId, issuers: tuple[str, ...]) -> tuple[tuple[str, str], ...]:
         """Return the hash fields that hold the proofs of these issuers, as (key, field).
@@ -184,12 +182,23 @@ class Reporter:
         if (cover := self.leaves.find(values, beat)) is not None:
             return self._acknowledge(cover, beat)
         fault = self._read_report_proof(peer, values, beat)
-        is_missed = beat.sha256 not in self._covered and self.leaves.is_listed(values, beat)
+        if beat.sha256 in self._covered:
+            return fault
+        self._note_lack(beat)
+        is_missed = self.leaves.is_listed(values, beat)
         # The last beat of an authority that has stopped stays on the peers; it counts once.
         if is_missed and self._last_missed.get((peer, beat.issuer)) != beat.sha256:
             self._last_missed[peer, beat.issuer] = beat.sha256
             self._to_inspect.add(peer)
         return fault
+
+    def _note_lack(self, beat: Beat) -> None:
+        """Note a beat without the latest report, and write that again if the lack lasts."""
+        issued_at = beat.body.issued_at
+        since = self._lacking_since.setdefault(beat.issuer, issued_at)
+        if issued_at - since >= beat.body.ttl_ms // 2:
+            self._lacking_since[beat.issuer] = issued_at
+            self.writer.repeat_report()
 
     def _read_report_proof(self, peer: PeerId, values: Values, beat: Beat) -> Reason | None:
         key = redis_keys.proofs_key(self._domain, beat.issuer)
@@ -207,6 +216,7 @@ class Reporter:
         sent = self._sent.get(proof.report)
         if sent is None:
             return self._check_unknown_report(peer, beat)
+        self._make_whole_reports(beat.body.ttl_ms)
         return self._acknowledge(Cover(sent, sent.at), beat)
 
     def reported_at(self, beat: Beat) -> Now | None:
@@ -214,7 +224,7 @@ class Reporter:
         return self._covered.get(beat.sha256)
 
     def unacked_ms(self, now: Now) -> int | None:
-        """Return the age of the newest acknowledged report, or None if there is none."""
+        """Return for how long no report has been acknowledged, or None if none ever was."""
         return None if self._acked_at is None else (now.boot - self._acked_at.boot) // NS_PER_MS
 
     def _acknowledge(self, cover: Cover, beat: Beat) -> Reason | None:
@@ -223,8 +233,13 @@ class Reporter:
         self._first_acked.setdefault(beat.issuer, beat.seq)
         if len(self._covered) > BEATS_MAX:
             del self._covered[next(iter(self._covered))]
-        if self._acked_at is None or sent.at.boot > self._acked_at.boot:
-            self._acked_at = sent.at
+        acked_at = cover.acknowledged_at
+        if self._acked_at is None or acked_at.boot > self._acked_at.boot:
+            self._acked_at = acked_at
+        if sent is self._latest:
+            self._lacking_since.pop(beat.issuer, None)
+        else:
+            self._note_lack(beat)
         if before is not None and beat.seq <= before[0]:
             return None
         self._acked[beat.issuer] = (beat.seq, sent.seq)
@@ -238,7 +253,10 @@ class Reporter:
         self._unknown[beat.issuer] = (beat.sha256, accusers)
         # The authority may still hold a report of the previous process.
         before = self._acked.get(beat.issuer)
-        if len(accusers) < self._accusers_needed or before is None or beat.seq <= before[0]:
+        if before is None or beat.seq <= before[0]:
+            return None
+        self._doubtful_rounds = DOUBTFUL_ROUNDS
+        if len(accusers) < self._accusers_needed:
             return None
         is_remembered = next(iter(self._sent.values())).seq <= before[1] + 1
         return Reason.REPORT_MISMATCH if is_remembered else None
@@ -247,7 +265,7 @@ class Reporter:
         """Return whether the own report key holds a new report of another running process."""
         keys = self.writer.pod_keys(peer)
         raws = () if keys is None else values.get(keys.report, ())
-        if not raws:
+        if not raws or self.writer.is_latest(raws[0]):
             return False
         try:
             found = report.open_report(raws[0], self._domain)
@@ -264,69 +282,22 @@ class Reporter:
         if not is_running or body.sent_at <= self._twin_sent_at.get(peer, -1):
             return False
         self._twin_sent_at[peer] = body.sent_at
+        self._doubtful_rounds = DOUBTFUL_ROUNDS
+        self._make_whole_reports(TWIN_MS)
         return True
 
-    def _make_report(self, nonce: bytes, content: ReportContent, now: Now) -> None:
-        seq = 1 if self._prev is None else self._sent[self._prev].seq + 1
-        body = self._body(seq, nonce, content, now)
-        payload = canonical.dump(body)
-        if len(payload) > report.MAX_BYTES:
-            # Authorities ignore a report that is too long, and no beat would cover it.
-            short = msgspec.structs.replace(body.runtime, models={})
-            payload = canonical.dump(msgspec.structs.replace(body, runtime=short))
-        self._prev = canonical.digest(payload)
-        sent = SentReport(self._prev, seq, nonce[: fleet_leaves.NONCE_BYTES], now)
-        self._sent[self._prev] = sent
-        self.leaves.add(sent, is_in_use=self.writer.has_used_pod_keys)
-        signed = self._identity.sign(report.PAYLOAD_TYPE, payload)
-        self.writer.set_report(signed, fleet_leaves.encode_entry(sent.sha256, sent.nonce))
+    def _sign_report(self, nonce: bytes, content: ReportContent, now: Now) -> SentReport:
+        body = report_content.make_body(
+            self._identity, self._domain, content, now,
+            previous=self._latest, nonce=nonce, ways=self.writer.counters,
+            slower_ms=max(0, self._pace_ms - self._first_every_ms),
+        )  # fmt: skip
+        payload = report_content.encode(body)
+        sent = self._latest = SentReport(canonical.digest(payload), body.seq, now, now)
+        self._sent[sent.sha256] = sent
         if len(self._sent) > OUTSTANDING_MAX:
             del self._sent[next(iter(self._sent))]
-
-    def _body(self, seq: int, nonce: bytes, content: ReportContent, now: Now) -> ReportBody:
-        identity, snapshot = self._identity, content.snapshot.with_holds(*content.status.holds)
-        lease, epoch = snapshot.lease, snapshot.epoch
-        left_ms = 0 if lease is None else (lease.deadline - now.boot) // NS_PER_MS
-        return ReportBody(
-            type=report.TYPE,
-            domain=self._domain,
-            instance=identity.instance,
-            public=identity.public,
-            boot_id=identity.boot_id,
-            seq=seq,
-            prev_sha256=self._prev,
-            nonce=nonce.hex(),
-            sent_at=max(0, now.wall),
-            state=snapshot.state(now).value,
-            reasons=tuple(reason.code for reason in snapshot.reasons(now)[:REASONS_MAX]),
-            lifecycle=content.lifecycle,
-            trust=content.trust,
-            epoch=Mark(seq=epoch.seq, sha256=epoch.sha256) if epoch else content.known_epoch,
-            beat=None
-            if lease is None
-            else report.BeatRef(
-                issuer=lease.beat.issuer, seq=lease.beat.seq, sha256=lease.beat.sha256
-            ),
-            lease_ms_left=max(0, left_ms),
-            policy_sha256=snapshot.policy.sha256 or None,
-            routes_sha256=snapshot.routes.sha256 or None,
-            runtime=content.runtime,
-            counters={**content.status.counters, **self.writer.counters},
-            halts=Mark(seq=content.orders.seq, sha256=content.orders.sha256),
-            drills=_challenges(content.orders),
-            audit=content.status.audit,
-            region=identity.region,
-            service=identity.service,
-            build=identity.build,
-        )
-
-
-def _challenges(orders: OrderSet) -> tuple[str, ...]:
-    """Return the newest challenges of drills. They prove that this sidecar reads halts."""
-    drills = [
-        (order.body.issued_at, order.body.challenge)
-        for order in orders.orders
-        if order.body.scope.kind == "drill" and order.body.challenge is not None
-    ]
-    quotable = [(at, text) for at, text in drills if report.is_valid_challenge(text)]
-    return tuple(text for _, text in sorted(quotable)[-DRILLS_MAX:])
+        self._lacking_since.clear()
+        entry = fleet_leaves.encode_entry(sent.sha256, nonce[: fleet_leaves.NONCE_BYTES])
+        self.writer.set_report(self._identity.sign(report.PAYLOAD_TYPE, payload), entry)
+        return sent

@@ -7,9 +7,10 @@ import pytest
 
 from sidecar.core import canonical
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind
+from sidecar.core.follower.delivery.report_content import DRILLS_MAX
 from sidecar.core.follower.events import LocalStatus
 from sidecar.core.follower.follower_config import JITTER, FollowerConfig, report_interval_ms
-from sidecar.core.follower.reports import DRILLS_MAX, OUTSTANDING_MAX, ReportContent, Reporter
+from sidecar.core.follower.reports import OUTSTANDING_MAX, ReportContent, Reporter
 from sidecar.core.instant import Now
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.lease.quorum import PeerId

@@ -6,8 +6,10 @@ Rules:
   of its own recent nonces. The index that a peer serves only says which group to read.
 * The lease counts from when the nonce was drawn. What the authority has acknowledged is the report.
 * An authority may combine a nonce with an older report, if it has not verified the newest one yet,
-  or with a newer one, if it read the nonce first. All such leaves are computed when a report is
-  made, so no reply of a peer causes a search.
+  or with a newer one, if it read the nonce first.
+* A leaf is computed only when a group is read, the most likely ones first, and then remembered. So
+  peers can't cause more work by serving more groups.
+* If a broken source of randomness repeats a nonce, its first use counts.
 * A group that does not lead to the root, or that has no leaf of this sidecar, is no fault. Honest
   peers serve both: while the next beat is being written, and after another peer gave the authority
   a wrong nonce.
@@ -15,33 +17,39 @@ Rules:
 
 from collections import deque
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from itertools import islice
 
-from sidecar.core.instant import Now
+from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import redis_keys
 
-REPORTS_MAX = 64  # recent reports that a leaf may combine with a new nonce
-EARLIER_NONCES_MAX = 8  # recent nonces that a leaf may combine with a new report
-COMBINED_MAX = 32  # reports after which the leaves that combine two rounds are forgotten
-PLAIN_MAX = 256  # reports after which the leaf with a report's own nonce is forgotten
+REPORTS_MAX = 64  # recent reports that a leaf may combine with a later nonce
+REPORT_AGE_MAX_MS = 120_000  # of such a report; no authority keeps one for so long
+LATER_REPORTS_MAX = 8  # reports that a leaf may combine with an earlier nonce
+COMBINED_MAX = 32  # recent nonces that a leaf may combine with another report than their own
+NONCES_MAX = 256  # recent nonces that a leaf may combine with the report that their entry named
 
 Values = Mapping[str, tuple[bytes, ...]]
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class SentReport:
-    """A report of this process: its digest, its number, and the nonce of its entry.
+    """A report of this process.
 
-    `at` holds both clocks from before the report and the nonce left the process.
+    Attributes:
+        sha256: Its digest.
+        seq: Its number.
+        at: Both clocks from before it left the process.
+        current_at: The last time at which a round found that no newer report was due.
     """
 
     sha256: str
     seq: int
-    nonce: bytes
     at: Now
+    current_at: Now
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +58,32 @@ class Cover:
 
     report: SentReport
     nonce_at: Now
+
+    @property
+    def acknowledged_at(self) -> Now:
+        """The last time at which the report that the authority has is known to have been true."""
+        report = self.report
+        until = min(self.nonce_at, report.current_at, key=lambda at: at.boot)
+        return until if until.boot > report.at.boot else report.at
+
+
+@dataclass(slots=True)
+class _Entry:
+    """A nonce entry of this process, and the leaves with its nonce that have been computed.
+
+    Attributes:
+        at: Both clocks from before the entry left the process.
+        first_at: The same for the first entry with this nonce.
+        combined_until: Number of the newest report for which `combined` has the leaf.
+    """
+
+    nonce: bytes
+    report: SentReport
+    at: Now
+    first_at: Now
+    leaf: bytes = b""
+    combined: dict[bytes, SentReport] = field(default_factory=dict)
+    combined_until: int = 0
 
 
 class OwnLeaves:
@@ -63,30 +97,29 @@ class OwnLeaves:
     def __init__(self, domain: str, instance: str) -> None:
         self._domain = domain
         self._instance = instance
-        self._recent: deque[SentReport] = deque(maxlen=REPORTS_MAX)
-        self._plain: dict[bytes, Cover] = {}
-        self._combined: deque[dict[bytes, Cover]] = deque(maxlen=COMBINED_MAX)
+        self._reports: deque[SentReport] = deque(maxlen=REPORTS_MAX)
+        self._entries: deque[_Entry] = deque()
+        self._newest_with: dict[bytes, _Entry] = {}  # by nonce
         self._groups: dict[PeerId, dict[str, int]] = {}  # peer -> issuer -> number of the group
 
-    def add(self, new: SentReport, *, is_in_use: bool) -> None:
-        """Remember a new report. `is_in_use` says whether nonce entries are being written."""
-        self._plain[fleet_leaves.leaf_hash(new.sha256, new.nonce)] = Cover(new, new.at)
-        if len(self._plain) > PLAIN_MAX:
-            del self._plain[next(iter(self._plain))]
-        earlier = list(self._recent)
-        self._recent.append(new)
-        if not is_in_use:
+    def add(self, report: SentReport, nonce: bytes, now: Now) -> None:
+        """Remember a new nonce entry, and the report that it names."""
+        reports, entries, before = self._reports, self._entries, self._newest_with.get(nonce)
+        if not reports or reports[-1] is not report:
+            while reports and now.boot - reports[0].at.boot > REPORT_AGE_MAX_MS * NS_PER_MS:
+                reports.popleft()
+            reports.append(report)
+        elif before is not None:
             return
-        # If a broken source of randomness repeats a nonce, its first use counts.
-        first_at = {sent.nonce: sent.at for sent in reversed((*earlier, new))}
-        pairs = [(old, new.nonce) for old in earlier]
-        pairs += [(new, old.nonce) for old in earlier[-EARLIER_NONCES_MAX:]]
-        self._combined.append(
-            {
-                fleet_leaves.leaf_hash(sent.sha256, nonce): Cover(sent, first_at[nonce])
-                for sent, nonce in pairs
-            }
-        )
+        entry = _Entry(nonce, report, now, now if before is None else before.first_at)
+        entries.append(entry)
+        self._newest_with[nonce] = entry
+        if len(entries) > COMBINED_MAX:
+            entries[-COMBINED_MAX - 1].combined.clear()
+        if len(entries) > NONCES_MAX:
+            oldest = entries.popleft()
+            if self._newest_with[oldest.nonce] is oldest:
+                del self._newest_with[oldest.nonce]
 
     def fields(self, peer: PeerId, issuers: tuple[str, ...]) -> tuple[tuple[str, str], ...]:
         """Return the hash fields with the index and the group for each issuer, as (key, field)."""
@@ -122,10 +155,23 @@ class OwnLeaves:
         number = fleet_leaves.group_number(index)
         raws = values.get(redis_keys.field_name(*self._group_field(beat.issuer, number)), ())
         leaves = fleet_leaves.open_group(raws[0], number, fleet.size, fleet.root) if raws else ()
-        for known in (self._plain, *self._combined):
-            for leaf in leaves:
-                if leaf in known:
-                    return known[leaf]
+        return self._search(frozenset(leaves)) if leaves else None
+
+    def _search(self, leaves: frozenset[bytes]) -> Cover | None:
+        for entry in reversed(self._entries):
+            entry.leaf = entry.leaf or fleet_leaves.leaf_hash(entry.report.sha256, entry.nonce)
+            if entry.leaf in leaves:
+                return Cover(entry.report, entry.at)
+        for entry in islice(reversed(self._entries), COMBINED_MAX):
+            last = min(self._reports[-1].seq, entry.report.seq + LATER_REPORTS_MAX)
+            if entry.combined_until < last:
+                for report in self._reports:
+                    if entry.combined_until < report.seq <= last:
+                        entry.combined[fleet_leaves.leaf_hash(report.sha256, entry.nonce)] = report
+                entry.combined_until = last
+            if not leaves.isdisjoint(entry.combined):
+                report = next(one for leaf, one in entry.combined.items() if leaf in leaves)
+                return Cover(report, entry.first_at)
         return None
 
     def _read_index(self, values: Values, issuer: str) -> int | None:

@@ -35,12 +35,13 @@ def test_a_lease_counts_from_when_the_nonce_was_drawn(pod: PodRig) -> None:
 
 
 def test_a_nonce_that_is_written_again_keeps_its_time(pod: PodRig) -> None:
+    pod.run_round(250)
     first = pod.written()
-    pod.run_round(200)  # as after a hint
+    pod.run_round(450)  # as after a hint
     assert pod.written() == first
-    pod.issue(210, pod.leaf())
-    pod.run_round(220)
-    assert counts_from(pod, 0)
+    pod.issue(460, pod.leaf())
+    pod.run_round(470)
+    assert counts_from(pod, 250)
 
 
 @pytest.mark.parametrize(("report_at", "nonce_at"), [(0, 10), (10, 4)])

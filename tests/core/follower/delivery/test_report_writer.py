@@ -1,7 +1,7 @@
 """The account on each peer decides how the follower writes its report there."""
 
 from sidecar.core.follower import events as ev
-from sidecar.core.peers import redis_keys
+from sidecar.core.peers import name_proof, redis_keys
 from tests.builders import now
 from tests.core.follower.delivery.pod_rig import WHO, PodRig
 from tests.core.follower.rig import HALT, PEERS, A, B, C, make_reply
@@ -42,7 +42,10 @@ def test_peers_in_different_ways_are_counted_in_the_next_report() -> None:
     pod.peers[C].permits = SHARED
     assert pod.run_round(0).ways == {A: "pod-keys", B: "pod-keys", C: "shared-keys"}
     pod.run_round(250)
-    assert pod.written()[0].body.counters == {"pod-key-peers": 2, "shared-key-peers": 1}
+    assert pod.written()[0].body.counters == {
+        "pod-key-peers": 2, "shared-key-peers": 1,
+        **{name_proof.counter_name(peer, WHO.pod_keys("test", peer)): 1 for peer in (A, B)},
+    }  # fmt: skip
 
 
 def test_an_account_may_change_back_and_forth_without_a_fault() -> None:
