@@ -171,12 +171,14 @@ class Measurer:
 
     def _measure_until_stopped(self, on_measurement: Callable[[Measurement], None]) -> None:
         self._on_measurement = on_measurement
+        longest_s = POLL_S / 4  # the second pass comes soon, because it starts to watch the code
         while not self._stop.is_set():
             self._resumed = self._clock().boot
             self._list_files()
             self._read_pending()
             self._read_overdue()
-            self._stop.wait(self._pause_s)
+            self._stop.wait(min(self._pause_s, longest_s))
+            longest_s = float("inf")
 
     # -- listing files ---------------------------------------------------------------------------
 
