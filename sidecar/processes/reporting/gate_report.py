@@ -1,7 +1,7 @@
 """Adds to the reports of a sidecar what only its own process knows: holds, faults and traffic."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 
 from sidecar.clock import Clock
 from sidecar.config.sections import Sync
@@ -9,7 +9,7 @@ from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.report_counters import SILENT_MIN_MS, GateFigures, Traffic
 from sidecar.core.decision.snapshot import Hold, HoldKind
-from sidecar.core.follower.events import LocalStatus
+from sidecar.core.follower.delivery.local_status import Details, LocalStatus
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease.authority_watch import AuthorityState
 from sidecar.core.reason import Reason
@@ -20,7 +20,7 @@ from sidecar.telemetry.metrics import Metrics
 from sidecar.telemetry.observer import Observer
 from sidecar.telemetry.series import Counter
 
-AUDIT_VALIDATION = Reason.AUDIT_UNWRITABLE.validation
+AUDIT_REASONS = tuple(one for one in Reason if one.validation == Reason.AUDIT_UNWRITABLE.validation)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +39,7 @@ class WorkerFaults:
 
 
 class GateReport:
-    """Completes the status from which the follower makes a report.
+    """Makes the status from which the follower makes a report.
 
     Args:
         sync: How often the sidecar reports.
@@ -56,14 +56,58 @@ class GateReport:
         self._silent_after_ms = max(SILENT_MIN_MS, 2 * sync.poll_ms + sync.timeout_ms)
         self._recent = RecentTraffic()
         self._unrecorded = UnrecordedRequests(sync.poll_ms // 2)
+        self._seen: object = None  # the counts from which the next three were calculated
+        self._requests: dict[str, int] = {}
+        self._total = Traffic()
+        self._denials: dict[Reason, float] = {}
+        self._status = LocalStatus()
+
+    def status(
+        self, workers: WorkerFaults, late_sinks: Sequence[str], details: Callable[[], Details]
+    ) -> LocalStatus:
+        """Return what decides whether a report is due. This runs for each round.
+
+        Args:
+            workers: The faults of the workers.
+            late_sinks: The required sinks that hold the gate.
+            details: Returns the counters and the checkpoint for a report.
+
+        Returns:
+            The same object as before if nothing has changed.
+        """
+        now, gate, watch = self._clock().boot, self._gate, self._observer.diagnosis.watch
+        total = self._count_requests()
+        self._recent.add(total, gate.snapshot, now)
+        short_holds = self._unrecorded.holds(self._denials, total, now)
+        holds = (*gate.local_holds, *workers.holds) or short_holds
+        silent = AuthorityState.SILENT
+        faults = [
+            (one.name, one.state is silent, one.is_clock_wrong)
+            for one in watch.authorities
+            if one.state is silent or one.is_clock_wrong
+        ]
+        is_own_clock = bool(faults) and problems.is_own_clock_wrong(watch)
+        peers = self._observer.failing_peers()
+        failing = (peers, faults, is_own_clock, late_sinks, workers.failing)
+        last = self._status
+        if last.traffic is not total or last.holds != holds or last.problems != failing:
+            self._status = LocalStatus(
+                holds=holds, traffic=total, problems=failing, details=details
+            )
+        return self._status
 
     def complete(
         self, status: LocalStatus, workers: WorkerFaults, late_sinks: Sequence[str]
     ) -> LocalStatus:
-        """Return a status with all local holds, and with the figures about the gate."""
+        """Return `status` with the checkpoint of another status."""
+        found = self.status(workers, late_sinks, lambda: ({}, None))
+        counters = self.counters(workers, late_sinks)
+        return LocalStatus(counters, status.audit, found.holds, found.traffic, found.problems)
+
+    def counters(self, workers: WorkerFaults, late_sinks: Sequence[str]) -> dict[str, int]:
+        """Return the figures about the gate for a report."""
         now, watch = self._clock().boot, self._observer.diagnosis.watch
-        total = report_counters.total_traffic(status.counters)
-        recent, recent_ms = self._recent.count(total, self._gate.snapshot, now)
+        recent, recent_ms = self._recent.count(self._count_requests(), self._gate.snapshot, now)
         closest, silent = watch.closest, AuthorityState.SILENT
         figures = GateFigures(
             silent_after_ms=self._silent_after_ms, recent=recent, recent_ms=recent_ms,
@@ -74,21 +118,26 @@ class GateReport:
             silent_authorities=tuple(one.name for one in watch.authorities if one.state is silent),
             late_sinks=tuple(late_sinks), workers=workers.workers, failing_workers=workers.failing,
         )  # fmt: skip
-        short_holds = self._unrecorded.holds(self._audit_denials(), total, now)
-        return replace(
-            status,
-            counters={**status.counters, **report_counters.encode(figures)},
-            holds=(*self._gate.local_holds, *workers.holds) or short_holds,
-        )
+        return report_counters.encode(figures) | self._requests
+
+    def _count_requests(self) -> Traffic:
+        """Return the requests of all processes; the same object until another one has ended."""
+        own, others = self._metrics.requests, self._metrics.others()
+        seen = (dict(own.values), [figures.counters.get(own.name) for figures in others])
+        if seen != self._seen:
+            counts = aggregation.aggregate(own, others)
+            assert isinstance(counts, Counter), "as the one that was given"
+            self._requests = {
+                labels[0].replace("_", "-"): count for labels, count in counts.values.items()
+            }
+            self._seen, self._denials = seen, self._audit_denials()
+            self._total = report_counters.total_traffic(self._requests)
+        return self._total
 
     def _audit_denials(self) -> dict[Reason, float]:
         counter = aggregation.aggregate(self._metrics.decisions, self._metrics.others())
         assert isinstance(counter, Counter), "as the one that was given"
-        return {
-            reason: counter.values.get(("deny", reason.code), 0)
-            for reason in Reason
-            if reason.validation == AUDIT_VALIDATION
-        }
+        return {reason: counter.values.get(("deny", reason.code), 0) for reason in AUDIT_REASONS}
 
 
 class UnrecordedRequests:
@@ -115,6 +164,8 @@ class UnrecordedRequests:
             total: All requests since the start.
             now: The boot clock.
         """
+        if total is self._total and not self._holds:
+            return ()
         latest = total.since(self._total)
         if self._compared_at is None or now - self._compared_at >= self._period_ns:
             self._holds = tuple(

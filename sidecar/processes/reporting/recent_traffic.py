@@ -23,6 +23,12 @@ class RecentTraffic:
 
     def count(self, total: Traffic, snapshot: Snapshot, now: BootNs) -> tuple[Traffic, int]:
         """Add the current total. Return the recent requests, and in how many ms they ended."""
+        self.add(total, snapshot, now)
+        since, earlier = self._samples[0]
+        return total.since(earlier), (now - since) // NS_PER_MS
+
+    def add(self, total: Traffic, snapshot: Snapshot, now: BootNs) -> None:
+        """Add the current total."""
         samples, rules = self._samples, _rules_of(snapshot)
         if rules != self._rules:
             self._rules = rules
@@ -31,8 +37,6 @@ class RecentTraffic:
             samples.append((now, total))
         while now - samples[0][0] > WINDOW_MS * NS_PER_MS:
             samples.popleft()
-        since, earlier = samples[0]
-        return total.since(earlier), (now - since) // NS_PER_MS
 
 
 def _rules_of(snapshot: Snapshot) -> object:
