@@ -61,6 +61,7 @@ async def send_reports(
 
 def _marked(status: LocalStatus) -> LocalStatus:
     # One pass waits for the peers three times, so it can take longer than a round.
-    silent_after_ms = 3 * report_counters.decode(status.counters).silent_after_ms
+    counters, _ = status.read_details()
+    silent_after_ms = 3 * report_counters.decode(counters).silent_after_ms
     mark = GateFigures(has_follower=False, silent_after_ms=silent_after_ms)
     return replace(status, counters={**status.counters, **report_counters.encode(mark)})
