@@ -7,7 +7,6 @@ import json
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -24,10 +23,11 @@ from benchmarks import (
     rounds,
 )
 from benchmarks.fleet.command import fleet
+from benchmarks.output import show
 from benchmarks.progress import Progress
 from benchmarks.report import write as write_report
+from benchmarks.report import write_scaling
 from benchmarks.rounds import Bench
-from sidecar.cli.output import console
 
 BENCHES: tuple[Bench, ...] = (
     proxy.BENCH, fresh.BENCH, events.BENCH, bulk.BENCH, idle.BENCH, delegation.BENCH, hostile.BENCH,
@@ -35,12 +35,11 @@ BENCHES: tuple[Bench, ...] = (
 ROUNDS = 3
 DECIDE_ROUNDS, DECIDE_LOOPS, DECIDE_S = 7, 20_000, 15
 SCENARIOS, SIMULATE_S = 40, 30
-FLEET, FLEET_S = 1000, 10  # instances
+FLEET = 1000  # instances
 QUICK = 10
 # Name, rounds (0: as many as the other benchmarks), size, expected seconds; in running order.
 IN_PROCESS = (
     ("decide", DECIDE_ROUNDS, DECIDE_LOOPS, DECIDE_S),
-    ("fleetbeat", DECIDE_ROUNDS, FLEET, FLEET_S),
     ("simulate", 0, SCENARIOS, SIMULATE_S),
 )
 InProcess = Callable[[int, int, Path], object]  # rounds, size, folder for the result
@@ -51,6 +50,7 @@ EPILOG = """\b
 Examples:
   python -m benchmarks all
   python -m benchmarks decide
+  python -m benchmarks fleet
   python -m benchmarks proxy --rounds 5
   python -m benchmarks events --only haproxy --only epochgate -o json
   python -m benchmarks report
@@ -87,13 +87,12 @@ def _options(command: Callable[..., None]) -> Callable[..., None]:
     help="Run a tenth of each load once, to see whether it works; save nothing.",
 )
 def all(count: int, quick: bool) -> None:  # noqa: A001, FBT001 (click hands it over)
-    """Run all benchmarks and update the report; takes about twenty minutes."""
+    """Run the benchmarks of requests and update the report; takes about twenty minutes."""
     from benchmarks import decide as first  # noqa: PLC0415 (imported when used)
     from benchmarks import drawing  # noqa: PLC0415
-    from benchmarks import fleetbeat as second  # noqa: PLC0415
-    from benchmarks import simulate as third  # noqa: PLC0415
+    from benchmarks import simulate as second  # noqa: PLC0415
 
-    in_process = (first.run, second.run, third.run)
+    in_process = (first.run, second.run)
     if quick:
         with tempfile.TemporaryDirectory() as scratch:
             _everything(1, QUICK, Path(scratch), in_process)
@@ -122,19 +121,7 @@ def decide(count: int, loops: int, out: Path, form: str) -> None:
     """Measure a decision in process: rules, clocks, journal, metrics."""
     from benchmarks import decide as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, loops, out), form)
-
-
-@main.command(epilog="\b\nExample:\n  python -m benchmarks halts --followers 50 -o json")
-@click.option("--followers", type=click.IntRange(1), default=50, show_default=True)
-@click.option("--halts", "count", type=click.IntRange(1), default=20, show_default=True)
-@click.option("--rounds", type=click.IntRange(1), default=ROUNDS, show_default=True)
-@_options
-def halts(followers: int, count: int, rounds: int, out: Path, form: str) -> None:
-    """Measure the time from the acknowledgement of a halt to the last closed gate."""
-    from benchmarks import halts as bench  # noqa: PLC0415 (imported when used)
-
-    _show(bench.run(followers, count, rounds, out), form)
+    show(bench.run(count, loops, out), form)
 
 
 @main.command(epilog="\b\nExample:\n  python -m benchmarks audit --records 1000000 -o json")
@@ -145,7 +132,7 @@ def audit(count: int, records: int, out: Path, form: str) -> None:
     """Measure hashing, verifying and proving records of the audit log."""
     from benchmarks import audit as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, records, out), form)
+    show(bench.run(count, records, out), form)
 
 
 @main.command(
@@ -158,7 +145,7 @@ def audit_report(count: int, records: int, out: Path, form: str) -> None:
     """Measure the time and the memory that a report for an auditor takes."""
     from benchmarks import audit_report as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, records, out), form)
+    show(bench.run(count, records, out), form)
 
 
 @main.command(epilog="\b\nExample:\n  python -m benchmarks limits --rounds 1 --records 1000")
@@ -172,7 +159,7 @@ def limits(count: int, rules: int, records: int, out: Path, form: str) -> None:
     """Measure how fast excessive input is refused, and how commands grow with their input."""
     from benchmarks import limits as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, rules, records, out), form)
+    show(bench.run(count, rules, records, out), form)
 
 
 @main.command(epilog="\b\nExample:\n  python -m benchmarks simulate --rounds 5 -o json")
@@ -183,19 +170,7 @@ def simulate(count: int, scenarios: int, out: Path, form: str) -> None:
     """Measure how many virtual seconds the simulation of the protocol runs per CPU second."""
     from benchmarks import simulate as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, scenarios, out), form)
-
-
-@main.command(epilog="\b\nExample:\n  python -m benchmarks fleetbeat --instances 4000")
-@click.option("--rounds", "count", type=click.IntRange(1), default=DECIDE_ROUNDS,
-              show_default=True)  # fmt: skip
-@click.option("--instances", type=click.IntRange(1, 4096), default=FLEET, show_default=True)
-@_options
-def fleetbeat(count: int, instances: int, out: Path, form: str) -> None:
-    """Measure how fast an authority verifies reports and signs a beat that covers them."""
-    from benchmarks import fleetbeat as bench  # noqa: PLC0415 (imported when used)
-
-    _show(bench.run(count, instances, out), form)
+    show(bench.run(count, scenarios, out), form)
 
 
 @main.command(
@@ -214,7 +189,7 @@ def web_console(
     """Measure the web console in Chromium: first view, updates, searches and its index."""
     from benchmarks import console as bench  # noqa: PLC0415 (imported when used)
 
-    _show(bench.run(count, instances, records, watch_s, out), form)
+    show(bench.run(count, instances, records, watch_s, out), form)
 
 
 def _command(bench: Bench) -> click.Command:
@@ -223,7 +198,7 @@ def _command(bench: Bench) -> click.Command:
     def measure(count: int, only: Sequence[str], out: Path, form: str, **sized: int) -> None:
         (size,) = sized.values()
         progress = Progress(rounds.planned_s(bench, count))
-        _show(rounds.run(bench, count, size, only, out, progress), form)
+        show(rounds.run(bench, count, size, only, out, progress), form)
 
     option = f"--{bench.size_name}"
     command = click.command(
@@ -249,7 +224,7 @@ main.add_command(fleet)
 @main.command()
 @click.argument("file", required=False, type=click.Path(path_type=Path, exists=True))
 def report(file: Path | None) -> None:
-    """Update the tables and plots of docs/benchmarks.md from the newest results.
+    """Update the tables and plots of docs/benchmarks.md and docs/scaling.md.
 
     With FILE, draw this output of `epochgate bench -o json` into an SVG file beside it instead.
     """
@@ -257,6 +232,7 @@ def report(file: Path | None) -> None:
 
     if file is None:
         write_report(drawing.write)
+        write_scaling()
         return
     try:
         plot = own_server.plot([json.loads(file.read_bytes())])
@@ -264,26 +240,6 @@ def report(file: Path | None) -> None:
         raise click.ClickException(f"{file} is no output of `epochgate bench -o json`") from None
     drawing.write({f"{file.stem}.svg": plot}, file.parent)
     click.echo(f"written: {file.with_suffix('.svg')}")
-
-
-def _show(document: dict[str, Any], form: str) -> None:
-    if form == "json":
-        console.print_json(document)
-        return
-    rows = [
-        (name, *(f"{values[key]:,.2f}" for key in ("median", "min", "max")))
-        for name, values in document["summary"].items()
-    ]
-    console.table(("figure", "median", "min", "max"), rows)
-    click.echo()
-    console.table(
-        ("target", "figure", "limit", "stretch", "measured", ""),
-        [
-            (target["number"], target["what"], target["limit"], target["stretch"],
-             f"{target['measured']:.2f}", f"{target['unit']}: {target['verdict']}")
-            for target in document["targets"]
-        ],
-    )  # fmt: skip
 
 
 if __name__ == "__main__":

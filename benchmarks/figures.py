@@ -69,12 +69,14 @@ def percentile_name(percent: float) -> str:
     return f"p{percent:g}, µs"
 
 
-def save(benchmark: str, folder: Path, rounds: Sequence[Round], **more: object) -> dict[str, Any]:
+def save(
+    benchmark: str, folder: Path | None, rounds: Sequence[Round], **more: object
+) -> dict[str, Any]:
     """Write the result of a run to a file of its own.
 
     Args:
         benchmark: Name of the benchmark.
-        folder: Folder for the file; created if it is missing.
+        folder: Folder for the file; created if it is missing. With None, nothing is written.
         rounds: Figures of each round.
         more: Further keys of the result.
 
@@ -89,8 +91,9 @@ def save(benchmark: str, folder: Path, rounds: Sequence[Round], **more: object) 
         **more,
         "rounds": [dict(figures) for figures in rounds],
     }
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / f"{benchmark}-{now:%Y%m%dT%H%M%SZ}.json").write_text(encode(result))
+    if folder is not None:
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / f"{benchmark}-{now:%Y%m%dT%H%M%SZ}.json").write_text(encode(result))
     return evaluate(result)
 
 

@@ -1,4 +1,4 @@
-"""Write the tables and plots of docs/benchmarks.md from the newest results."""
+"""Write the tables and plots of docs/benchmarks.md and docs/scaling.md from the newest results."""
 
 import os
 from collections.abc import Callable, Mapping
@@ -7,8 +7,10 @@ from pathlib import Path
 import click
 
 from benchmarks import figures, own_server, plots, tables
+from benchmarks.fleet import tables as fleet_tables
 
 PAGE = Path(__file__).parents[1] / "docs" / "benchmarks.md"
+SCALING_PAGE = PAGE.with_name("scaling.md")
 FOLDER = Path(__file__).parent / "plots"
 MARK = "<!-- {name}: {where}, written by `python -m benchmarks report` -->"
 NOT_MEASURED = "Not measured yet."
@@ -25,7 +27,7 @@ def write(
     draw: Draw, page: Path = PAGE, results: Path = figures.RESULTS, folder: Path = FOLDER
 ) -> None:
     """Draw the plots into `folder`, and replace the text between the markers of the page."""
-    newest = {name: figures.newest(name, results) for name in tables.SECTIONS}
+    newest = {name: figures.newest(name, results) for name in (*tables.SECTIONS, "fleet")}
     found = {name: result for name, result in newest.items() if result is not None}
     chosen = plots.choose(found)
     draw(chosen, folder)
@@ -46,12 +48,20 @@ def write(
     page.write_text(text)
 
 
+def write_scaling(page: Path = SCALING_PAGE, results: Path = figures.RESULTS) -> None:
+    """Replace the tables by fleet size."""
+    result, text = figures.newest("fleet", results), page.read_text()
+    for name, table in fleet_tables.SECTIONS.items():
+        text = _replace(text, name, NOT_MEASURED if result is None else table(result))
+    page.write_text(text)
+
+
 def _replace(text: str, name: str, section: str) -> str:
     begin, end = (MARK.format(name=name, where=where) for where in ("begin", "end"))
     before, _, rest = text.partition(begin)
     _, marker, after = rest.partition(end)
     if not marker:
         raise click.ClickException(
-            f"docs/benchmarks.md: the markers for {name!r} are missing; add {begin} and {end}"
+            f"the markers for {name!r} are missing in the page; add {begin} and {end}"
         )
     return f"{before}{begin}\n\n{section}\n\n{end}{after}"

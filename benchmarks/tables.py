@@ -23,8 +23,6 @@ COLUMNS: dict[str, Columns] = {
         ("steady: p99 µs", "steady: p99, µs"),
         ("one: CPU µs", "one: CPU, µs per request"),
         ("one: p50 µs", "one: p50, µs"),
-        ("idle: CPU ms/s", "idle CPU, ms per s"),
-        ("idle: MiB", "idle memory, MiB"),
     ),
     "fresh": (
         ("full: CPU µs", "full: CPU, µs per request"),
@@ -103,7 +101,7 @@ def source(document: Document) -> str:
     """Return date, machine and versions of a result."""
     on, load = document["machine"], document["load"]
     versions = ", ".join(f"{name} {version}" for name, version in document["versions"].items())
-    memory, rounds = on["memory_kib"] / 1024**2, document["options"]["rounds"]
+    memory, rounds = on["memory_kib"] / 1024**2, len(document["rounds"])
     before, after = load["before"][0], load["after"][0]
     return (
         f"{document['date']}; {rounds} {'round' if rounds == 1 else 'rounds'}; {on['cpu']}, "
@@ -131,12 +129,6 @@ def _medians(unit: str, document: Document) -> str:
     return table((unit, "median", "range"), rows)
 
 
-def fleetbeat(document: Document) -> str:
-    """Return what a fleet costs its authority."""
-    options = document["options"]
-    return _plain(f"{options['instances']:,} sidecars, {options['peers']} peers", document)
-
-
 def audit(document: Document) -> str:
     """Return what the audit log costs outside the hot path, and what verifying it costs."""
     return _plain(f"{document['options']['records']:,} records", document)
@@ -146,11 +138,6 @@ def limits(document: Document) -> str:
     """Return what refusals cost, and how commands grow with their input."""
     options = document["options"]
     return _plain(f"usual: {options['rules']:,} rules, {options['records']:,} records", document)
-
-
-def halts(document: Document) -> str:
-    """Return how fast a fleet halts."""
-    return _plain(f"{document['options']['followers']} sidecars", document)
 
 
 def console(document: Document) -> str:
@@ -280,11 +267,9 @@ def _range(values: Mapping[str, float] | None) -> str:
 SECTIONS: dict[str, Callable[[Document], str]] = {
     "decide": decide,
     "simulate": simulate,
-    "fleetbeat": fleetbeat,
     "audit": audit,
     "audit-report": audit,
     "limits": limits,
-    "halts": halts,
     "console": console,
     **dict.fromkeys(COLUMNS, workload),
     "hostile": hostile,

@@ -17,6 +17,7 @@ import click
 import trustme
 
 from benchmarks import machine, request, usage
+from sidecar import clock
 from sidecar.cli.local_fleet import configuration, processes
 from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.cli.local_fleet.fleet import Fleet
@@ -24,13 +25,14 @@ from sidecar.cli.local_fleet.peer import Peer
 from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
 from sidecar.cli.local_fleet.processes import HOST, Process
 from sidecar.cli.local_fleet.sidecar import Sidecar
+from sidecar.core.objects import trust
+from sidecar.core.objects.trust import Trust
 
 ROOT = Path(__file__).resolve().parents[2]
 DOMAIN = "bench"
 START_S = 60
 POLL_S = 0.001
 PERMITTED = 200
-USUAL = Timing()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,14 +44,12 @@ class Setup:
         freshness: The value of `sync.freshness`.
         is_shared: Whether sidecars log in with the shared account instead of their service's.
         package: Folder with the code of sidecars and authority.
-        timing: Time limits.
     """
 
     has_tls: bool = False
     freshness: str = "clock"
     is_shared: bool = False
     package: Path = ROOT
-    timing: Timing = USUAL
 
 
 class TlsPeer(Peer):
@@ -75,7 +75,7 @@ class Deployment(Fleet):
     """A fleet that gets its sidecars while it runs. Use `deployed` to start and end it."""
 
     def __init__(self, folder: Path, setup: Setup) -> None:
-        super().__init__(folder, DOMAIN, setup.timing, has_accounts=True)
+        super().__init__(folder, DOMAIN, Timing(), has_accounts=True)
         self.setup = setup
         # -P keeps the working directory out of the search path.
         self._program = [
@@ -112,6 +112,15 @@ class Deployment(Fleet):
         sidecar.spec = configuration.merge(spec, {"sync": {"freshness": self.setup.freshness}})
         sidecar.prepare()
         return sidecar
+
+    def trust(self) -> Trust:
+        """Return the trust document."""
+        return trust.parse((self.folder / "trust/trust.json").read_bytes(), clock.now().wall)
+
+    def peer_total(self, *names: str) -> int:
+        """Return the sum of these counters of `INFO stats` over all peers."""
+        stats = [peer.client.info("stats") for peer in self.peers]
+        return sum(one.get(name, 0) for one in stats for name in names)
 
 
 @contextlib.contextmanager

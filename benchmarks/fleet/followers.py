@@ -35,16 +35,18 @@ def grow(fleet: Deployment, size: int) -> None:
 
 
 def idle(
-    fleet: Deployment, seconds: float, others: Mapping[str, Sequence[int]]
+    fleet: Deployment, size: int, seconds: float, others: Mapping[str, Sequence[int]]
 ) -> dict[str, float]:
     """Return the mean cost of a sidecar, of a peer, of the authority and of other processes.
 
     Args:
         fleet: A fleet whose gates are open.
+        size: Number of sidecars to which it grows first.
         seconds: Duration of the measurement.
         others: Name -> processes to compare with.
     """
-    changes = sum(len(deployment.gate_states(sidecar)) for sidecar in fleet.sidecars)
+    changes = _changes(fleet)
+    grow(fleet, size)
     time.sleep(min(SETTLE_S, seconds))
     groups = {
         "sidecar": [sidecar.pid for sidecar in fleet.sidecars],
@@ -61,9 +63,14 @@ def idle(
     for name in others:
         ratio = figures["sidecar: CPU, ms per s"] / figures[f"{name}: CPU, ms per s"]
         figures[f"sidecar: CPU against {name}"] = ratio
-    after = sum(len(deployment.gate_states(sidecar)) for sidecar in fleet.sidecars)
     _print_threads(used[fleet.sidecars[0].pid])
-    return {**figures, "changes of a gate's state": after - changes}
+    return {**figures, "changes of a gate's state": _changes(fleet) - changes}
+
+
+def _changes(fleet: Deployment) -> int:
+    """Return how often a gate has changed its state after it had first opened."""
+    logs = ([fact["to"] for fact in deployment.gate_states(one)] for one in fleet.sidecars)
+    return sum(len(states) - 1 - states.index("running") for states in logs)
 
 
 def _means(name: str, used: Sequence[Used]) -> dict[str, float]:

@@ -2,7 +2,7 @@
 
 import os
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from operator import attrgetter
 
 import msgspec
@@ -13,8 +13,8 @@ from sidecar import clock, signer
 from sidecar.core import canonical
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.report import ReportBody
-from sidecar.core.peers import pod_keys, redis_keys
-from sidecar.core.peers.pod_keys import Kind
+from sidecar.core.peers import name_proof, pod_keys, redis_keys
+from sidecar.core.peers.pod_keys import Kind, PodKeys
 from sidecar.signer import FileSigner
 
 RECENT_REPORTS, RECENT_NONCES = 8, 32
@@ -35,13 +35,17 @@ class Pod:
         self._boot_id = os.urandom(16).hex()
         self._seq = 0
         self._digests: deque[str] = deque(maxlen=RECENT_REPORTS)
-        self._nonces: deque[bytes] = deque(maxlen=RECENT_NONCES)
+        self._nonces: deque[tuple[bytes, int]] = deque(maxlen=RECENT_NONCES)
         self.name = report.instance_name(service, self._key.key_id)
         self.instance = self.name.encode()
         self.group = b"%d" % fleet_leaves.group_number(number)
         self.secret_names = [
             pod_keys.secret_name(self._sign, DOMAIN, one).encode() for one in peers
         ]
+        self._name_proofs = {
+            name_proof.counter_name(peer, PodKeys(DOMAIN, service, name.decode())): 1
+            for peer, name in zip(peers, self.secret_names, strict=True)
+        }
         self.report = self.entry = b""
 
     def sign_report(self, like: ReportBody) -> None:
@@ -50,27 +54,35 @@ class Pod:
         audit = like.audit and msgspec.structs.replace(
             like.audit, origin=like.audit.origin.replace(like.instance, self.name)
         )
+        counters = {
+            name: value
+            for name, value in like.counters.items()
+            if not name.startswith(name_proof.PREFIX)
+        }
         body = msgspec.structs.replace(
             like, instance=self.name, public=self._key.public.hex(), boot_id=self._boot_id,
             seq=self._seq, prev_sha256=self._digests[-1] if self._digests else None,
             nonce=os.urandom(32).hex(), sent_at=clock.now().wall, audit=audit,
+            counters=counters | self._name_proofs,
         )  # fmt: skip
         payload = msgspec.json.encode(body, order="sorted")  # canonical, as `read_body` explains
         self._digests.append(canonical.digest(payload))
         self.report = self._sign(report.PAYLOAD_TYPE, payload)
 
-    def draw_nonce(self) -> None:
+    def draw_nonce(self, now_ms: int) -> None:
         """Make the next nonce entry."""
-        self._nonces.append(os.urandom(fleet_leaves.NONCE_BYTES))
-        self.entry = fleet_leaves.encode_entry(self._digests[-1], self._nonces[-1])
+        nonce = os.urandom(fleet_leaves.NONCE_BYTES)
+        self._nonces.append((nonce, now_ms))
+        self.entry = fleet_leaves.encode_entry(self._digests[-1], nonce)
 
-    def leaves(self) -> set[bytes]:
-        """Return the leaves that an authority can make of its recent reports and nonces."""
-        return {
-            fleet_leaves.leaf_hash(digest, nonce)
-            for digest in tuple(self._digests)
-            for nonce in tuple(self._nonces)
-        }
+    def find_leaf(self, leaves: Collection[bytes]) -> int | None:
+        """Return when the nonce of its own leaf among these was drawn, or None without one."""
+        # Copies, because another thread may be running the next round.
+        for nonce, drawn_ms in reversed(tuple(self._nonces)):
+            for digest in tuple(self._digests):
+                if fleet_leaves.leaf_hash(digest, nonce) in leaves:
+                    return drawn_ms
+        return None
 
     def _sign(self, payload_type: str, payload: bytes) -> bytes:
         return signer.sign(payload_type, payload, self._key)

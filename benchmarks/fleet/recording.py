@@ -37,12 +37,13 @@ class Batch:
         return next((one[-1] for one in self.commands if kind_written(one) is kind), None)
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Connection:
     """All that a sidecar sent on one connection. `peer` is the position of the peer, from 0."""
 
     peer: int
     batches: list[Batch] = field(default_factory=list)
+    closed_s: float = 0
 
     @property
     def rounds(self) -> list[list[Batch]]:
@@ -124,6 +125,7 @@ class _Relay:
                 if commands:
                     connection.batches.append(Batch(time.monotonic() - self._began_s, commands))
                     self.has_news.set()
+        connection.closed_s = time.monotonic() - self._began_s
         await replies
 
 

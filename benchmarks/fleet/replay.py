@@ -25,6 +25,7 @@ from benchmarks.fleet.pods import Pod, Template
 from benchmarks.fleet.recording import Batch, Command, kind_written
 from benchmarks.fleet.traffic import Line, Script
 from benchmarks.fleet.tree import Tree
+from sidecar import clock
 from sidecar.cli.peers import server_limits
 from sidecar.core.objects import report
 from sidecar.core.peers.pod_keys import Kind
@@ -108,7 +109,7 @@ class Replay:
         since_s, self._reported_s = time.monotonic() - self._reported_s, time.monotonic()
         self._begin_round(min(1, since_s / REPORT_S))
         traffic.play({lines[0]: self._all_writes(peer) for peer, lines in enumerate(self._lines)})
-        self._unwritten.clear()
+        self._end_round()
 
     def whole_round(self) -> None:
         """Send all batches of a round and its order checks, each in a write of its own."""
@@ -118,7 +119,7 @@ class Replay:
             for peer, lines in enumerate(self._lines)
             for first, line in enumerate(lines)
         })  # fmt: skip
-        self._unwritten.clear()
+        self._end_round()
 
     @contextlib.contextmanager
     def alive(self) -> Iterator[None]:
@@ -185,9 +186,15 @@ class Replay:
         self._next_report += share_of_reports * len(self.pods)
         self._sign([self.pods[at % len(self.pods)] for at in range(first, int(self._next_report))])
         self._next_report %= len(self.pods) or 1
+        now_ms = clock.now().wall
         for pod in self.pods:
-            pod.draw_nonce()
+            pod.draw_nonce(now_ms)
         self.rounds += 1
+
+    def _end_round(self) -> None:
+        self._unwritten.clear()
+        if any(line.is_lost for line in itertools.chain(*self._lines)):
+            raise click.ClickException("a peer has closed a connection of the replay")
 
     def _new_report(self, peer: int, pod: Pod) -> bytes:
         return self._report_writes[peer].of(pod) if pod in self._unwritten else b""

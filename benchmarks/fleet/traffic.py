@@ -14,7 +14,8 @@ REPLY_S = 60
 CHECK_S = 0.01
 READ_BYTES = 64 * 1024
 
-Script = Iterator[tuple[float, bytes]]  # earliest time in seconds after the start, and the batch
+# The earliest time in seconds after the start, and a batch. An empty one closes the connection.
+Script = Iterator[tuple[float, bytes]]
 
 
 class Line:
@@ -24,6 +25,7 @@ class Line:
         self._port = port
         self.socket: socket.socket | None = None
         self.opened_s = 0.0
+        self.is_lost = False  # whether the peer has closed it
 
     def send(self, batch: bytes) -> None:
         """Send a batch. Commands are small, so this waits only if the peer's queue is full."""
@@ -32,6 +34,14 @@ class Line:
             self.socket.connect((HOST, self._port))
             self.opened_s = time.monotonic()
         self.socket.sendall(batch)
+
+    def receive(self) -> bool:
+        """Drop the bytes that have arrived, and return whether the connection is still open."""
+        try:
+            self.is_lost = not self.socket.recv(READ_BYTES)
+        except OSError:
+            self.is_lost = True
+        return not self.is_lost
 
     def close(self) -> None:
         """Close the connection."""
@@ -43,7 +53,8 @@ def play(scripts: Mapping[Line, Script], is_done: Callable[[], bool] = lambda: F
     """Send all scripts, or send until `is_done` returns true.
 
     A peer answers a batch of this size with one write, so any bytes count as the reply. Replies are
-    not parsed; the callers read from the peers' own counters whether they refused anything.
+    not parsed; the callers read from the peers' own counters whether they refused anything. A
+    script ends when its line is lost.
     """
     with select.epoll() as poller:
         player = _Player(scripts, poller)
@@ -65,7 +76,7 @@ class _Player:
         self._scripts = list(scripts.items())
         self._poller = poller
         self._began_s = time.monotonic()
-        self._sockets: dict[int, socket.socket] = {}
+        self._lines: dict[int, Line] = {}  # by descriptor
         self.due: list[tuple[float, int, bytes]] = []  # a heap: time, number of the script, batch
         self.waiting: dict[int, int] = {}  # descriptor -> number of the script
         for number in range(len(scripts)):
@@ -76,22 +87,39 @@ class _Player:
         while self.due and self.due[0][0] <= now:
             _, number, batch = heapq.heappop(self.due)
             line = self._scripts[number][0]
-            line.send(batch)
+            if not (batch and self._has_sent(line, batch)):
+                self._close(line)
+                continue
             descriptor = line.socket.fileno()
             self.waiting[descriptor] = number
-            if descriptor not in self._sockets:
-                self._sockets[descriptor] = line.socket
+            if descriptor not in self._lines:
+                self._lines[descriptor] = line
                 self._poller.register(descriptor, select.EPOLLIN)
 
     def receive(self) -> bool:
         until_due_s = self.due[0][0] - time.monotonic() if self.due else CHECK_S
         ready = self._poller.poll(max(0, min(CHECK_S, until_due_s)))
         for descriptor, _ in ready:
-            if not self._sockets[descriptor].recv(READ_BYTES):
-                raise ConnectionResetError("a peer has closed the connection of a replayed pod")
-            if descriptor in self.waiting:
+            line = self._lines[descriptor]
+            if not line.receive():
+                self._close(line)
+            elif descriptor in self.waiting:
                 self._take_next(self.waiting.pop(descriptor))
         return bool(ready)
+
+    @staticmethod
+    def _has_sent(line: Line, batch: bytes) -> bool:
+        try:
+            line.send(batch)
+        except OSError:
+            line.is_lost = True
+        return not line.is_lost
+
+    def _close(self, line: Line) -> None:
+        descriptor = line.socket and line.socket.fileno()
+        self._lines.pop(descriptor, None)
+        self.waiting.pop(descriptor, None)
+        line.close()
 
     def _take_next(self, number: int) -> None:
         if step := next(self._scripts[number][1], None):

@@ -63,5 +63,5 @@ def test_a_target_takes_the_median_of_its_figure_in_its_unit() -> None:
     assert [(one.number, one.measured) for one in found] == [(6, 2.5)]
 
 
-def test_targets_1_to_11_13_to_15_17_and_18_are_all_there() -> None:
-    assert {one.number for one in targets.WANTED} == {*range(1, 12), 13, 14, 15, 17, 18, 19}
+def test_all_targets_but_12_and_16_are_there() -> None:
+    assert {one.number for one in targets.WANTED} == set(range(1, 22)) - {12, 16}

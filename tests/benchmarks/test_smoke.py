@@ -5,7 +5,14 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from benchmarks import figures, request
+from benchmarks.fleet import followers, halts, large, recording, together, tree
+from benchmarks.fleet.deployment import deployed
+from benchmarks.fleet.pods import Pod
+from benchmarks.fleet.replay import replaying
+from benchmarks.fleet.run import faults
 from tests.paths import ROOT
 
 
@@ -29,6 +36,7 @@ def test_without_a_name_the_benchmarks_are_listed() -> None:
         "events",
         "bulk",
         "idle",
+        "fleet",
         "report",
     } <= listed
 
@@ -56,15 +64,26 @@ def test_simulate_writes_its_speed(tmp_path: Path) -> None:
     assert [target["number"] for target in kept["targets"]] == [17]
 
 
-def test_fleetbeat_covers_every_instance_that_reports(tmp_path: Path) -> None:
-    done = run(
-        "fleetbeat", "--rounds", "2", "--instances", "30", "--out", str(tmp_path), "-o", "json"
-    )
-    assert done.returncode == 0, done.stderr
-    kept = figures.newest("fleetbeat", tmp_path)
-    assert kept is not None
-    assert [target["number"] for target in kept["targets"]] == [13, 13]
-    assert all(value > 0 for found in kept["rounds"] for value in found.values())
+def test_every_part_of_the_fleet_benchmark_measures_a_small_fleet(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(recording, "STEADY_ROUNDS", 2)
+    monkeypatch.setattr(halts, "PAUSE_S", (0, 0))
+    with deployed() as fleet, replaying(fleet) as replay:
+        found = together.measure(fleet, replay, 10)
+        assert found["together: all in the tree, s"] >= found["together: last pod connected, s"] > 0
+        replayed = large.measure(fleet, replay, 40, 0.1)
+        assert all(replayed[cost] > 0 for cost in large.COSTS)
+        stranger = Pod(0, "model", [])
+        stranger.sign_report(replay.content)
+        stranger.draw_nonce(0)
+        monkeypatch.setattr(tree, "ATTEMPTS", 0)
+        assert replay.tree.count_proven([stranger]) == 0
+        idle = followers.idle(fleet, 1, 0.6, {})
+        assert idle["sidecar: payload, KB per s"] > 0
+        assert idle["sidecar: CPU, ms per s"] > 0
+        assert faults(found) + faults(replayed) + faults(idle) == []
+        assert halts.measure(fleet, 1)["halt without hints: p99, ms"] > 0
 
 
 def test_audit_checks_and_proves_what_it_wrote(tmp_path: Path) -> None:

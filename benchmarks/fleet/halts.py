@@ -1,0 +1,128 @@
+"""Measure the time from sending a halt until the last real sidecar has closed its gate.
+
+The end is the time in the sidecar's own log line, which it writes after the gate has closed. Each
+halt is cleared, and every gate is open again, before the next one is sent.
+"""
+
+import contextlib
+import json
+import math
+import os
+import random
+import statistics
+import time
+from collections.abc import Sequence
+from datetime import datetime
+
+import click
+
+from benchmarks.fleet.deployment import START_S, Deployment
+from benchmarks.fleet.traffic import Line
+from sidecar import clock, signer
+from sidecar.authority.signing import object_signer, peer_objects
+from sidecar.cli.local_fleet import processes
+from sidecar.cli.local_fleet.sidecar import Sidecar
+from sidecar.core.objects.halt import Order
+from sidecar.sync import resp
+
+USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
+OTHER_HALTS = 10  # For this many usual halts, one is sent under each of the other conditions.
+POLL_S = 0.06  # Reading the logs must take little CPU time from the sidecars.
+PAUSE_S = (0.05, 0.3)  # before each halt, so that it meets the sidecars in any part of a round
+
+
+class _Gate:
+    """Follows the log of a sidecar."""
+
+    def __init__(self, sidecar: Sidecar) -> None:
+        self.sidecar = sidecar
+        self.state, self.since_s = "", 0.0
+        self._read_bytes = 0
+
+    def has_state(self, state: str) -> bool:
+        with self.sidecar.log.open("rb") as log:
+            log.seek(self._read_bytes)
+            *lines, _being_written = log.read().split(b"\n")
+        for line in lines:
+            self._read_bytes += len(line) + 1
+            if b'"gate_state"' in line and (fact := json.loads(line))["to"] != self.state:
+                self.state = fact["to"]
+                self.since_s = datetime.fromisoformat(fact["ts"]).timestamp()
+        return self.state == state
+
+
+class _Operator:
+    """Signs orders, and sends each to all peers without waiting for one of them."""
+
+    def __init__(self, fleet: Deployment) -> None:
+        self._trust = fleet.trust()
+        keys = fleet.folder / "trust/keys"
+        self._halt_keys = [signer.load(path) for path in keys.glob("halt-*.key")]
+        self._resume_keys = [signer.load(path) for path in keys.glob("resume-*.key")]
+        self._lines = [Line(peer.port) for peer in fleet.peers]
+        self._send(resp.encode([("AUTH", *fleet.accounts.administrator)]))
+
+    def sign(self, clears: Order | None = None) -> Order:
+        request = object_signer.OrderRequest("benchmark", clears=clears and clears.body.halt_id)
+        keys = self._resume_keys if clears else self._halt_keys
+        return object_signer.make_order(
+            self._trust, os.urandom(16).hex(), request, keys, clock.now().wall
+        )
+
+    def publish(self, order: Order, *, has_hint: bool = True) -> float:
+        commands = peer_objects.order_commands(self._trust, order)
+        batch = resp.encode(one for one in commands if has_hint or one[0] != "PUBLISH")
+        sent_s = time.time()
+        self._send(batch)
+        return sent_s
+
+    def close(self) -> None:
+        for line in self._lines:
+            line.close()
+
+    def _send(self, batch: bytes) -> None:
+        for line in self._lines:
+            line.send(batch)
+
+
+def measure(fleet: Deployment, count: int) -> dict[str, float]:
+    """Send `count` halts, and a tenth as many under each of two bad conditions."""
+    gates = [_Gate(sidecar) for sidecar in fleet.sidecars]
+    others = math.ceil(count / OTHER_HALTS)
+    figures: dict[str, float] = {"halt: sidecars": len(gates)}
+    with contextlib.closing(_Operator(fleet)) as operator:
+        for condition, number in ((USUAL, count), (NO_HINTS, others), (SILENT_PEER, others)):
+            silent = fleet.peers[-1:] if condition == SILENT_PEER else []
+            with processes.paused(*silent):
+                times_ms = [_halt(fleet, operator, gates, condition) for _ in range(number)]
+            click.echo(f"  {condition}, ms: {' '.join(f'{ms:.0f}' for ms in times_ms)}", err=True)
+            figures |= {
+                f"{condition}: number": number,
+                f"{condition}: p50, ms": statistics.median(times_ms),
+                f"{condition}: p99, ms": sorted(times_ms)[math.ceil(number * 0.99) - 1],
+                f"{condition}: max, ms": max(times_ms),
+            }
+    return figures
+
+
+def _halt(fleet: Deployment, operator: _Operator, gates: Sequence[_Gate], condition: str) -> float:
+    halt = operator.sign()
+    _wait_for(gates, "running")
+    time.sleep(random.uniform(*PAUSE_S))
+    # The authority would send a hint of its own, and its next beat would name the halt.
+    with processes.paused(*([fleet.authority] if condition == NO_HINTS else [])):
+        sent_s = operator.publish(halt, has_hint=condition != NO_HINTS)
+        _wait_for(gates, "halted")
+    taken_ms = (max(gate.since_s for gate in gates) - sent_s) * 1000
+    operator.publish(operator.sign(clears=halt))
+    _wait_for(gates, "running")
+    return taken_ms + 1  # The log rounds its times down to milliseconds.
+
+
+def _wait_for(gates: Sequence[_Gate], state: str) -> None:
+    until = time.monotonic() + START_S
+    for gate in gates:
+        while not gate.has_state(state):
+            if time.monotonic() > until:
+                raise click.ClickException(f"{gate.sidecar.name} is {gate.state}, not {state}")
+            time.sleep(POLL_S)

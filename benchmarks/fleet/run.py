@@ -1,0 +1,138 @@
+"""Run the chosen parts of the benchmark, and find the figures that show a failure."""
+
+import contextlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+
+import click
+from redis.exceptions import RedisError
+
+from benchmarks.fleet import followers, halts, large, references, together
+from benchmarks.fleet.deployment import Setup, deployed
+from benchmarks.fleet.replay import replaying
+from benchmarks.progress import Progress
+from sidecar.cli.output.console import CliError
+
+HALTED = 50  # sidecars that get the halts, if so many run
+PER_POD = ("CPU, ms per s", "memory, MiB", "payload, KB per s")
+# A figure with one of these endings has to be 0.
+FAULTS = (
+    "changes of a gate's state", "instances outside the tree", "missing leaves",
+    "refused commands", "refused or evicted connections", "evicted keys",
+    "wrongly named or unnamed instances",
+)  # fmt: skip
+# Expected seconds, for the estimate of the remaining time.
+_FLEET_S, _SIDECAR_S, _HALT_S, _RECORDING_S, _POD_S, _BEYOND_S = 4, 0.3, 0.7, 6, 0.0006, 25
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """What to measure. The attributes are the options of the command; the default is everything."""
+
+    followers: tuple[int, ...] = (20, 50, 150)
+    halts: int = 100
+    replayed: tuple[int, ...] = (1000, 2000, 5000, 10_000, 20_000)
+    together: int = 2000
+    beyond_limit: bool = True
+    compare: bool = True
+    seconds: float = 15
+
+
+class Run:
+    """One run.
+
+    Attributes:
+        figures: What was measured.
+        failures: Why a part has ended early, and the figures that should have been 0.
+    """
+
+    def __init__(self, plan: Plan, setup: Setup) -> None:
+        self._plan, self._setup = plan, setup
+        self.figures: dict[str, float] = {}
+        self.failures: list[str] = []
+        self._replay_s = plan.seconds * 0.4  # All pods of a replay behave alike, so less is enough.
+        self._progress = Progress(self._planned_s())
+
+    def measure(self) -> None:
+        """Run each part. A part that fails does not prevent the others."""
+        plan = self._plan
+        parts: tuple[tuple[str, object, Callable[[], None]], ...] = (
+            ("real sidecars", plan.followers, self._real_sidecars),
+            ("starting together", plan.together, self._together),
+            ("replayed fleets", plan.replayed or plan.beyond_limit, self._replayed),
+        )
+        for name, is_wanted, part in parts:
+            try:
+                if is_wanted:
+                    part()
+            except (click.ClickException, CliError, OSError, RedisError) as error:
+                self.failures.append(f"{name}: {error or type(error).__name__}")
+        self.failures += faults(self.figures)
+
+    def _real_sidecars(self) -> None:
+        plan = self._plan
+        self._progress.step("starting the fleet", _FLEET_S * (1 + plan.compare))
+        with deployed(self._setup) as fleet:
+            starts = min(followers.TIMED_STARTS, *plan.followers)
+            self.figures |= followers.timed_starts(fleet, starts)
+            compared = (
+                references.running(self.figures) if plan.compare else contextlib.nullcontext({})
+            )
+            with compared as others:
+                for size in plan.followers:
+                    planned_s = (size - len(fleet.sidecars)) * _SIDECAR_S + plan.seconds
+                    self._progress.step(f"{size} sidecars", planned_s)
+                    self._add(f"{size} sidecars", followers.idle(fleet, size, plan.seconds, others))
+            for name in PER_POD:
+                values = (self.figures[f"{n} sidecars: sidecar: {name}"] for n in plan.followers)
+                self.figures[f"idle sidecar: {name}"] = max(values)
+            if plan.halts:
+                self._progress.step("halts", plan.halts * _HALT_S)
+                while len(fleet.sidecars) > HALTED:
+                    fleet.sidecars.pop().end()
+                self.figures |= halts.measure(fleet, plan.halts)
+
+    def _together(self) -> None:
+        count = self._plan.together
+        self._progress.step(f"{count} pods that start together", _FLEET_S * 2 + _RECORDING_S)
+        with deployed(self._setup) as fleet, replaying(fleet) as replay:
+            self.figures |= together.measure(fleet, replay, count)
+
+    def _replayed(self) -> None:
+        plan = self._plan
+        self._progress.step("recording a sidecar", _FLEET_S + _RECORDING_S)
+        with deployed(self._setup) as fleet, replaying(fleet) as replay:
+            self.figures["time between rounds, ms"] = replay.round_s * 1000
+            for size in plan.replayed:
+                self._progress.step(f"{size} replayed instances", self._size_s(size))
+                self._add(f"{size} replayed", large.measure(fleet, replay, size, self._replay_s))
+            if plan.replayed:
+                self.figures |= large.growth(self.figures, plan.replayed)
+            if plan.beyond_limit:
+                self._progress.step("a fleet beyond the limit", _BEYOND_S)
+                self.figures |= large.beyond_the_limit(fleet, replay)
+
+    def _add(self, prefix: str, figures: Mapping[str, float]) -> None:
+        self.figures |= {f"{prefix}: {name}": value for name, value in figures.items()}
+
+    def _size_s(self, size: int) -> float:
+        return _FLEET_S + self._replay_s + size * _POD_S
+
+    def _planned_s(self) -> float:
+        plan = self._plan
+        real_s = _FLEET_S * (1 + plan.compare) + plan.halts * _HALT_S
+        real_s += max(plan.followers, default=0) * _SIDECAR_S + len(plan.followers) * plan.seconds
+        replay_s = _FLEET_S + _RECORDING_S + sum(map(self._size_s, plan.replayed))
+        return (
+            bool(plan.followers) * real_s
+            + bool(plan.together) * (_FLEET_S * 2 + _RECORDING_S)
+            + bool(plan.replayed or plan.beyond_limit) * replay_s
+            + plan.beyond_limit * _BEYOND_S
+        )
+
+
+def faults(figures: Mapping[str, float]) -> list[str]:
+    """Return a line for each figure that should have been 0."""
+    return [
+        f"{name}: {value:g}" for name, value in figures.items() if value and name.endswith(FAULTS)
+    ]

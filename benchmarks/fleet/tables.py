@@ -1,0 +1,99 @@
+"""The tables of docs/scaling.md in Markdown, made from one result."""
+
+from collections.abc import Mapping, Sequence
+
+from benchmarks import tables
+from benchmarks.fleet.halts import NO_HINTS, SILENT_PEER, USUAL
+from benchmarks.fleet.references import ENVOY, FIRST_RELEASE
+from benchmarks.tables import Document
+
+Figures = Mapping[str, float]
+
+_REAL = (
+    ("sidecar: CPU, ms/s", "sidecar: CPU, ms per s"),
+    ("sidecar: memory, MiB", "sidecar: memory, MiB"),
+    ("sidecar: payload, KB/s", "sidecar: payload, KB per s"),
+    ("CPU compared with the first release", f"sidecar: CPU against {FIRST_RELEASE}"),
+    ("CPU compared with Envoy", f"sidecar: CPU against {ENVOY}"),
+    ("peer: CPU, ms/s", "peer: CPU, ms per s"),
+    ("authority: CPU, ms/s", "authority: CPU, ms per s"),
+)
+_REPLAYED = tuple(
+    (name, name)
+    for name in (
+        "time between beats, ms", "oldest nonce in a beat, ms",
+        "authority: CPU per beat, ms", "authority: payload per beat, KB",
+        "authority: memory, MiB", "peer: CPU per beat, ms", "peer: CPU per round, ms",
+        "peer: payload per round, KB", "peer: memory, MiB",
+    )
+)  # fmt: skip
+_HALTS = (
+    ("number of halts", "number"), ("p50, ms", "p50, ms"), ("p99, ms", "p99, ms"),
+    ("longest, ms", "max, ms"),
+)  # fmt: skip
+_CONDITIONS = {
+    USUAL: "all peers work",
+    NO_HINTS: "no hints arrive",
+    SILENT_PEER: "one peer does not answer",
+}
+
+
+def real(document: Document) -> str:
+    """Return the cost of real sidecars, with the machine and the failures of the run."""
+    (figures,) = document["rounds"]
+    rows = {f"{size} sidecars": f"{size:,}" for size in document["options"]["followers"]}
+    parts = [tables.source(document), _table("sidecars", rows, _REAL, figures)]
+    if own := figures.get("start to first permit, ms"):
+        text = f"A sidecar permitted its first request {own:,.0f} ms after its start"
+        if first := figures.get(f"{FIRST_RELEASE}: start to first permit, ms"):
+            text += f", and one of the first release after {first:,.0f} ms"
+        parts.append(f"{text}.")
+    parts += [f"**Failure:** {failure}." for failure in document["failures"]]
+    return "\n\n".join(parts)
+
+
+def halts(document: Document) -> str:
+    """Return the time until the last gate has closed."""
+    (figures,) = document["rounds"]
+    return _table(f"{figures.get('halt: sidecars', 0):.0f} sidecars", _CONDITIONS, _HALTS, figures)
+
+
+def replayed(document: Document) -> str:
+    """Return the cost of large fleets, of a common start and of a fleet beyond the limit."""
+    (figures,) = document["rounds"]
+    rows = {f"{size} replayed": f"{size:,}" for size in document["options"]["replayed"]}
+    parts = [_table("instances", rows, _REPLAYED, figures)]
+    if "together: pods" in figures:
+        parts.append(
+            f"{figures['together: pods']:,} pods connected within "
+            f"{figures['together: last pod connected, s']:.1f} s. A beat covered all of them "
+            f"{figures['together: all in the tree, s']:.1f} s after the first had started."
+        )
+    if "beyond the limit: instances" in figures:
+        parts.append(
+            f"Of {figures['beyond the limit: instances']:,} instances, the authority covered "
+            f"{figures['beyond the limit: covered']:,} and named "
+            f"{figures['beyond the limit: named']:,} as left out."
+        )
+    return "\n\n".join(parts)
+
+
+def _table(
+    corner: str, rows: Mapping[str, str], columns: Sequence[tuple[str, str]], figures: Figures
+) -> str:
+    cells = [
+        (label, *(_cell(figures.get(f"{prefix}: {name}")) for _, name in columns))
+        for prefix, label in rows.items()
+    ]
+    return tables.table((corner, *(header for header, _ in columns)), cells)
+
+
+def _cell(value: float | None) -> str:
+    if value is None:
+        return "-"
+    if value >= tables.SMALL or isinstance(value, int):
+        return f"{value:,.0f}"
+    return f"{value:.1f}" if value >= 1 else f"{value:.2f}"
+
+
+SECTIONS = {"real": real, "halts": halts, "replayed": replayed}
