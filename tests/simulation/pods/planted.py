@@ -22,7 +22,7 @@ REPLAY = {
 
 PLANTED_IN_PODS = (
     Planted("counted_from_the_newest_nonce", "A lease counts from a nonce that no beat covers.", [
-        (Reporter._acknowledge, "= cover.nonce_at", "= self._sent[self._prev].at"),
+        (Reporter._acknowledge, "= cover.nonce_at", "= self._latest.current_at"),
     ], "N3", OWN_KEYS),
     Planted("group_not_verified", "A leaf group need not lead to the root of the beat.", [
         (fleet_leaves.open_group, " if is_included else ()", ""),
