@@ -1,12 +1,14 @@
 """A fleet whose processes are replaced one by one by those of another release, under load.
 
 The first release makes configuration, keys, epochs and state folders; the release that takes over
-has to read them.
+has to read them. The peers begin with the accounts and settings of that release. The first sidecar
+needs beats that cover its nonces, and the second one goes by the clock.
 """
 
 import asyncio
 import itertools
 import json
+import shutil
 import signal
 import subprocess
 from collections import Counter
@@ -16,12 +18,21 @@ import aiohttp
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.cli.local_fleet.processes import free_ports
+from sidecar.cli.scaffold import accounts
+from sidecar.core.reason import Reason
+from tests.cli.peers.deployment import ADMINISTRATOR, Server, first_accounts
 from tests.integration.harness import Service
-from tests.valkey import HOST, ValkeyServer
+from tests.valkey import HOST
 
 AUTHORITIES = ("authority-1", "authority-2")
 SIDECARS = ("sidecar-1", "sidecar-2")
+FRESHNESS = ("nonce", "clock")  # of these sidecars
 TIMING = Timing()
+FIRST_SETTINGS = {
+    "maxmemory": "256mb", "maxmemory-policy": "noeviction", "maxmemory-clients": "0",
+    "client-output-buffer-limit": "pubsub 1mb 256kb 10",
+}  # fmt: skip
+SPARE_ROUTES = 3  # routes without load, each of which can be halted once
 START_S = 60.0
 # Kubernetes removes the endpoint of a pod that ends while the pod still serves (`drain.delay`).
 REMOVED_S = 0.3
@@ -36,6 +47,17 @@ POLICY = {
         {"name": "models", "action": "permit", "methods": ["GET"], "paths": ["/v1/models"]},
     ],
 }  # fmt: skip
+
+
+class Peer(Server):
+    """A Valkey server, or another program that takes the same settings."""
+
+    program = None
+
+    def _spawn(self, port):
+        if self.program is None:
+            return super()._spawn(port)
+        return self._run(self.program, {"port": str(port)})
 
 
 class Member:
@@ -86,6 +108,27 @@ class Member:
         """Return `/v1/state`."""
         async with session.get(f"http://{HOST}:{self.status}/v1/state") as answer:
             return await answer.json()
+
+    async def wait_for_renewal(self, session):
+        """Wait until a sidecar has had leases from two more beats.
+
+        The first of them may have been on the peers already.
+        """
+        beats = set()
+        async with asyncio.timeout(START_S):
+            while len(beats) <= 2:
+                if lease := (await self.state(session))["lease"]:
+                    beats.add(json.dumps(lease["beat"]))
+                await asyncio.sleep(0.05)
+
+    async def wait_for_denial(self, session, path, reason):
+        """Wait until a sidecar denies requests for a path with this reason."""
+        async with asyncio.timeout(START_S):
+            while True:
+                async with session.post(f"http://{HOST}:{self.inbound}{path}", json={}) as answer:
+                    if reason.code in answer.headers.get("x-epochgate-reason", ""):
+                        return
+                await asyncio.sleep(0.05)
 
     def send(self, number):
         """Send the process a signal."""
@@ -148,14 +191,23 @@ class Load:
 class RollingFleet:
     """Three peers, two authorities, two sidecars and an upstream.
 
+    The first peer is Redis if that is installed, and the others are Valkey.
+
     Args:
         folder: An empty folder for all files.
         first: The release that sets everything up and starts all processes.
+        more_rights: Rules to add to the account `writer` of that release.
     """
 
-    def __init__(self, folder, first):
+    def __init__(self, folder, first, more_rights=""):
         self.folder, self.first = folder, first
-        self.peers = [ValkeyServer(folder / f"peer-{number}") for number in (1, 2, 3)]
+        file = folder / accounts.ACL_FILE
+        file.parent.mkdir()
+        users = first_accounts(folder, "rolling", "", more_rights)
+        file.write_text("\n".join(("user default reset", ADMINISTRATOR, *users)) + "\n")
+        options = {**FIRST_SETTINGS, "aclfile": str(file)}
+        self.peers = [Peer(folder / f"peer-{number}", options) for number in (1, 2, 3)]
+        self.peers[0].program = shutil.which("redis-server")
         ports = free_ports(6)
         self.authorities = [
             Member(name, folder, port) for name, port in zip(AUTHORITIES, ports, strict=False)
@@ -166,6 +218,7 @@ class RollingFleet:
         ]
         self.service = Service()
         self._digests = []
+        self._spare = [f"spare-{number}" for number in range(SPARE_ROUTES)]
 
     @property
     def members(self):
@@ -231,14 +284,25 @@ class RollingFleet:
         if is_endpoint:
             self.load.endpoints.append(member.inbound)
 
+    async def expect_control(self, release, sidecars=()):
+        """Check that all or some sidecars obey a halt that a release signs, and renew leases."""
+        route, sidecars = self._spare.pop(), sidecars or self.sidecars
+        await self.run(
+            release, "halt", "--config", "authority-1.yaml", "--key", "trust/keys/halt-1.key",
+            "--scope", f"route:{route}", "--reason", "a test",
+        )  # fmt: skip
+        for sidecar in sidecars:
+            await sidecar.wait_for_denial(self.session, f"/{route}", Reason.HALT_SCOPED)
+        await asyncio.gather(*(sidecar.wait_for_renewal(self.session) for sidecar in sidecars))
+
     async def _measure(self, name):
         """Return the digest of a configuration, as the first release measures it."""
         output = await self.run(self.first, "measure", "--config", f"{name}.yaml", "-o", "json")
         return json.loads(output)["config_sha256"]
 
-    def _login(self, _account):
+    def _login(self, account):
         """Return the keys with which `reader` or `writer` logs in to a peer."""
-        return {}
+        return {"username": account, "passwordFile": accounts.password_file(account)}
 
     def _write_files(self):
         peers = [
@@ -252,18 +316,22 @@ class RollingFleet:
                     "listen": {"status": f"{HOST}:{authority.status}"},
                 },
             ))  # fmt: skip
-        for sidecar in self.sidecars:
+        for sidecar, freshness in zip(self.sidecars, FRESHNESS, strict=True):
             listen = {port: f"{HOST}:{getattr(sidecar, port)}" for port in ("inbound", "status")}
             self._write(sidecar.name, "SidecarConfig", configuration.sidecar_spec(
                 sidecar.name, [peer | self._login("reader") for peer in peers], TIMING,
-                {"service": "chat", "listen": listen, "drain": {"delay": f"{DELAY_MS}ms"}},
+                {"service": "chat", "listen": listen, "drain": {"delay": f"{DELAY_MS}ms"},
+                 "sync": {"freshness": freshness}},
             ))  # fmt: skip
         for member in self.members:
             (self.folder / member.name).mkdir(mode=0o700)
         self._write("policy", "GatePolicy", POLICY)
         self._write("routes", "RouteTable", {
             "upstreams": {"model": f"{HOST}:{self.service.port}"},
-            "routes": [{"name": "model", "paths": ["/v1/**"], "upstream": "model"}],
+            "routes": [
+                {"name": "model", "paths": ["/v1/**"], "upstream": "model"},
+                *({"name": one, "paths": [f"/{one}"], "upstream": "model"} for one in self._spare),
+            ],
             "exempt": [{"target": "/health", "upstream": "model"}],
         })  # fmt: skip
 

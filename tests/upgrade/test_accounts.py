@@ -8,7 +8,8 @@ import pytest
 
 from sidecar.cli.output.console import BAD_DATA, FAILURE
 from sidecar.cli.scaffold import accounts
-from tests.cli.peers.deployment import ADMINISTRATOR, Server, first_accounts
+from sidecar.core.reason import Reason
+from tests.paths import ROOT
 from tests.upgrade.fleet import START_S, RollingFleet
 from tests.upgrade.releases import CURRENT, TIMEOUT_S
 
@@ -16,22 +17,7 @@ pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
 
 class FleetWithAccounts(RollingFleet):
-    """The peers have the accounts of the first release, and an administrator."""
-
-    def __init__(self, folder, first):
-        super().__init__(folder, first)
-        file = folder / accounts.ACL_FILE
-        file.parent.mkdir()
-        lines = [
-            "user default reset",
-            ADMINISTRATOR,
-            *first_accounts(folder, "rolling", "", " +info"),
-        ]
-        file.write_text("\n".join(lines) + "\n")
-        self.peers = [Server(peer.folder, {"aclfile": str(file)}) for peer in self.peers]
-
-    def _login(self, account):
-        return {"username": account, "passwordFile": accounts.password_file(account)}
+    """A fleet whose accounts are changed with the commands of the current release."""
 
     async def command(self, *arguments):
         """Run a command of the current release, which may fail."""
@@ -65,6 +51,15 @@ class FleetWithAccounts(RollingFleet):
         await self.replace(sidecar, release)
         before.unlink()
 
+    async def replace_peer(self, peer):
+        """Replace a peer by an empty Valkey server with the settings of the current release."""
+        peer.stop()
+        peer.program = None
+        peer.options = {
+            "include": str(ROOT / "deploy/redis/redis.conf"), "aclfile": peer.options["aclfile"],
+        }  # fmt: skip
+        await asyncio.to_thread(peer.start)
+
     async def wait_for_pod_keys(self, sidecar):
         """Wait until each peer has a report in the keys of the pod; it may be ready sooner."""
         async with asyncio.timeout(START_S):
@@ -77,7 +72,7 @@ class FleetWithAccounts(RollingFleet):
 
 @pytest.fixture
 async def fleet(first, tmp_path):
-    fleet = FleetWithAccounts(tmp_path, first)
+    fleet = FleetWithAccounts(tmp_path, first, " +info")
     try:
         await fleet.start()
         yield fleet
@@ -86,7 +81,7 @@ async def fleet(first, tmp_path):
 
 
 async def test_no_request_is_denied_while_the_shared_account_is_replaced(fleet, first):
-    new, old = fleet.sidecars
+    new, old = by_nonce, by_clock = fleet.sidecars
     add, drop = ("peers", "accounts", "--service", "chat"), ("peers", "accounts", "--drop-shared")
     refused = await fleet.command(*add)
     assert (refused.returncode, refused.stderr.count("version 0.1.0")) == (BAD_DATA, 2)
@@ -113,12 +108,22 @@ async def test_no_request_is_denied_while_the_shared_account_is_replaced(fleet, 
 
     await fleet.change_account(old, first)
     assert "keeps sending reports that its account may not write" in await fleet.warnings()
+    await fleet.expect_control(CURRENT)
+    await fleet.replace_peer(fleet.peers[0])
     await fleet.replace(old, CURRENT)
     await fleet.wait_for_pod_keys(old)
     dropped = await fleet.command(*drop)
     assert dropped.returncode == 0, dropped.stdout + dropped.stderr
     assert b"reader" not in fleet.peers[0].do("ACL", "USERS")
     assert await fleet.warnings() == ""
+
+    await fleet.replace(fleet.authorities[0], first)
+    await fleet.expect_control(CURRENT)
+    # An authority of the first release sees no pod with an account, so it covers no nonces.
+    fleet.load.endpoints.remove(by_nonce.inbound)
+    await fleet.authorities[1].end()
+    await fleet.expect_control(first, [by_clock])
+    await by_nonce.wait_for_denial(fleet.session, "/v1/chat/completions", Reason.LEASE_EXPIRED)
 
     await fleet.load.stop()
     assert fleet.load.answers == {"200": sum(fleet.load.answers.values())}

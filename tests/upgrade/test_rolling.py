@@ -17,10 +17,13 @@ async def replace_all(fleet, members, release):
 async def test_no_request_is_denied_while_a_fleet_is_upgraded_and_downgraded(fleet, first):
     """Both orders are tested, so that each old process works with each new one."""
     await replace_all(fleet, fleet.authorities, CURRENT)
+    await fleet.expect_control(first)
     await replace_all(fleet, fleet.sidecars, CURRENT)
     await fleet.issue(CURRENT, "--keep")
+    await fleet.expect_control(CURRENT)
     assert {sidecar.release.name for sidecar in fleet.sidecars} == {"current"}
     await replace_all(fleet, fleet.authorities, first)
+    await fleet.expect_control(CURRENT)  # the last short beats are still on the peers
     await replace_all(fleet, fleet.sidecars, first)
     await fleet.load.stop()
     total = sum(fleet.load.answers.values())
