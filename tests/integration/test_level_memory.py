@@ -27,10 +27,10 @@ import gc, runpy, signal, sys, tracemalloc
 import sidecar.processes.sidecar
 
 for name, module in sys.modules.items():
-    if name.startswith(("sidecar.core.follower.", "sidecar.audit.write.")):
-        for limit in ("BEATS", "OUTSTANDING", "REPORTS", "PLAIN", "COMBINED", "MARKS", "EPOCHS"):
-            if hasattr(module, limit + "_MAX"):
-                setattr(module, limit + "_MAX", 3 if limit == "EPOCHS" else 16)
+    if name.startswith(("sidecar.core.follower.", "sidecar.audit.write.checkpoint_lag")):
+        for limit, value in list(vars(module).items()):
+            if limit.endswith("_MAX") and 32 <= value <= 1024:
+                setattr(module, limit, 3 if limit == "EPOCHS_MAX" else 16)
 
 def count(*_):
     gc.collect()
