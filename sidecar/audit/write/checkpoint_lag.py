@@ -139,10 +139,10 @@ class CheckpointLag:
     def on_snapshot(self, snapshot: Snapshot) -> None:
         """Check at once when another epoch is in force."""
         before, self._limits_from = self._limits_from, snapshot
-        if (
-            snapshot.epoch is not before.epoch
-            or snapshot.profile is not before.profile
-            or snapshot.policy is not before.policy
+        # A worker gets another object for the same epoch with each snapshot.
+        is_same = snapshot.epoch is before.epoch or snapshot.epoch == before.epoch
+        if not (
+            is_same and snapshot.profile is before.profile and snapshot.policy is before.policy
         ):
             self._news.announce()
 

@@ -43,6 +43,7 @@ BATCH_RECORDS = 256  # hashed in one batch: takes about half a millisecond of th
 BACKLOG_MAX = 65_536  # records, some 60 MB
 # bytes; what a disk with 30 MB/s writes within the default `unsynced_max_ms`
 UNSYNCED_MAX = 64 * 1024 * 1024
+REST_MAX_MS = 500  # longest sleep while durable records wait for their checkpoint
 SYNC_BOUNDS_US = (100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 100_000, 500_000)
 
 
@@ -180,6 +181,7 @@ class Sequencer:
     def checkpoint_soon(self) -> None:
         """Sign the next checkpoint with the next flush, without waiting for the period."""
         self._next_checkpoint_ns = 0
+        self._work_arrived.set()
 
     def stop(self) -> None:
         """Ask `run` to write the last checkpoint and return."""
@@ -207,7 +209,13 @@ class Sequencer:
     async def _wait_for_work(self) -> None:
         self._work_arrived.clear()
         if self._is_idle():
-            await self._work_arrived.wait()
+            rest_s = None
+            if self._tree.size != self._signed_size:
+                due_ms = (self._next_checkpoint_ns - self._clock().boot) / NS_PER_MS
+                rest_s = min(due_ms - self._settings.sync_period_ms, REST_MAX_MS) / 1000
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(rest_s):
+                    await self._work_arrived.wait()
             self._all_durable_ns = self._clock().boot  # everything was durable until now
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(self._settings.sync_period_ms / 1000):
@@ -225,14 +233,13 @@ class Sequencer:
             self._flush_wanted.set()
 
     def _is_idle(self) -> bool:
-        # Idle means that the next iteration changes nothing unless a record arrives first.
+        # Idle means that the next iteration changes nothing until a record or a checkpoint is due.
         journal = self._journal
         is_durable = (
             journal.failed is None and not journal.unsequenced and journal.durable == journal.seq
         )
-        is_signed = self._pending_flush is None and self._tree.size == self._signed_size
         must_retry = self._is_behind or journal.is_full or self._stopping.is_set()
-        return is_durable and is_signed and not must_retry
+        return is_durable and self._pending_flush is None and not must_retry
 
     async def _extend_tree(self, count: int) -> None:
         # `count` is fixed beforehand, so that the flush gets its turn even while records keep
