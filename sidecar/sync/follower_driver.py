@@ -1,18 +1,21 @@
 """Runs the follower on asyncio: executes its commands, and returns the results as events.
 
-* All events pass through one queue and one loop. An exception there ends the process, so that a
-  follower with a bug can't keep the gate open.
-* Each peer has its own task and one outstanding read, so a slow peer doesn't delay the others.
-* Hints tell that something has changed. They only start the next round earlier: their content is
-  ignored, and they start at most one round per `HINT_GAP_S`.
+* The follower handles one event at a time, in the callback in which the event arrives. An exception
+  there ends the process, so that a follower with a bug can't keep the gate open.
+* Each peer has a connection and timeouts of its own, so a slow peer doesn't delay the others.
+* Hints tell that something has changed, and their content is ignored. The first hint is passed on
+  at once. Further ones, also those of other peers, wait until `HINT_GAP_S` has passed. So the gate
+  closes before the same halt is read from the other peers.
 * Marks are stored in a separate thread, so that other blocked threads can't delay a lease.
 * The follower evaluates all replies, not this module.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections import deque
+from collections.abc import Callable, Mapping
 from contextlib import suppress
+from functools import partial
+from itertools import count
 from typing import Protocol
 
 from sidecar.clock import Clock
@@ -20,30 +23,40 @@ from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import events as ev
 from sidecar.core.follower.delivery.report_writer import ReportWriter
 from sidecar.core.follower.follower import Follower
-from sidecar.core.lease import clock_watch
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.fault import PeerError, PeerProblem
+from sidecar.sync.marks_file import MarksWriter
 
 HINT_GAP_S = 0.02
 NONCE_BYTES = 32
 WRITE_REPLY_BYTES = 256
 LAST_REPORT_S = 0.3  # longest wait for the peers when the sidecar ends
-RESUBSCRIBE_S = 1.0  # average pause before a new subscription
+TICK_S = 0.1  # between two comparisons of the clocks, until the follower sets the time itself
+
+_TICKED, _CHECK_DUE = ev.Ticked(), ev.CheckDue()
 
 
 class PeerReader(Protocol):
     """A peer, as the driver uses it."""
 
-    async def exchange(self, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
-        """Write and read, and return the event for the follower.
+    def send(
+        self,
+        command: ev.ReadPeer,
+        tag: bytes,
+        on_result: Callable[[ev.PeerReplied | Exception], None],
+    ) -> None:
+        """Write and read, and pass on the reply or an error, at the latest after the timeout.
 
-        `tag` identifies the reply. This raises PeerError, also after the timeout of the peer.
+        `tag` identifies the reply. Results are passed on in the order of their commands.
         """
 
-    def hints(self, channel: str) -> AsyncIterator[None]:
-        """Yield at each message on the channel. Failures end the iteration or raise PeerError."""
+    async def exchange(self, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
+        """Like `send`, but return the reply or raise the error."""
+
+    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
+        """Call `on_hint` after messages on the channel."""
 
 
 class Saver(Protocol):
@@ -83,22 +96,23 @@ class FollowerDriver:
     ) -> None:
         self._follower = follower
         self._peers = peers
-        self._saver = saver
+        self._marks = MarksWriter(saver.save)
         self._clock = clock
         self._publish = publish
         self._notify = notify
         self._random_bytes = random_bytes
         self._channel = channel
         self._local_status = local_status
-        self._events: asyncio.Queue[ev.Event] = asyncio.Queue()
-        self._reads: dict[PeerId, asyncio.Queue[ev.ReadPeer]] = {
-            peer: asyncio.Queue() for peer in peers
-        }
-        self._stores: asyncio.Queue[ev.Store] = asyncio.Queue()
-        self._disk = ThreadPoolExecutor(1, "marks")
-        self._saving: asyncio.Future[None] | None = None
-        self._timer: asyncio.TimerHandle | None = None
+        self._events: deque[ev.Event] = deque()
+        self._is_ready = False  # whether the driver runs, and handles no event at this moment
+        self._loop: asyncio.AbstractEventLoop
+        self._failure: asyncio.Future[Exception]
+        self._round_timer: asyncio.TimerHandle | None = None
         self._check_timer: asyncio.TimerHandle | None = None
+        self._hint_timer: asyncio.TimerHandle | None = None
+        self._next_hint_s = 0.0
+        self._waiting_hints: dict[PeerId, None] = {}
+        self._tags = count(int.from_bytes(random_bytes(7)))
 
     @property
     def documents(self) -> tuple[Trust, Epoch | None]:
@@ -112,125 +126,136 @@ class FollowerDriver:
     async def run(self) -> None:
         """Follow the peers until this task is cancelled, then store the latest marks."""
         self.publish_snapshot()
+        self._loop = asyncio.get_running_loop()
+        self._failure = self._loop.create_future()
         try:
-            async with asyncio.TaskGroup() as tasks:
-                for peer in self._peers:
-                    tasks.create_task(self._read_loop(peer))
-                    tasks.create_task(self._hint_loop(peer))
-                tasks.create_task(self._store_loop())
-                tasks.create_task(self._tick_loop())
-                self._start_round()
-                while True:
-                    event = await self._events.get()
-                    for command in self._follower.handle(event, self._clock()):
-                        self._execute(command)
+            for peer, reader in self._peers.items():
+                reader.listen(self._channel, partial(self._on_hint, peer))
+            self._is_ready = True
+            self._tick()
+            self._start_round()
+            raise await self._failure
         finally:
-            await self._store_final_state()
+            self._is_ready = False
+            self._events = deque(maxlen=0)  # hints can still arrive
+            for timer in (self._round_timer, self._check_timer, self._hint_timer):
+                if timer is not None:
+                    timer.cancel()
+            # After an earlier disk error, the gate is closed already (EG406).
+            with suppress(OSError):
+                await self._marks.close(self._follower.final_state())
             await self._write_last_report()
 
     def feed(self, event: ev.Event) -> None:
-        """Add an event that comes from this process and not from a peer."""
-        self._events.put_nowait(event)
+        """Let the follower handle an event, after all earlier ones."""
+        self._events.append(event)
+        if self._is_ready:
+            self._guard(None)
 
-    def _execute(self, command: ev.Command) -> None:
-        match command:
-            case ev.ReadPeer():
-                self._reads[command.peer].put_nowait(command)
-            case ev.WakeAfter():
-                self._schedule_round(command.delay_ms / 1000)
-            case ev.CheckAfter():
-                if self._check_timer is not None:
-                    self._check_timer.cancel()
-                loop, delay_s = asyncio.get_running_loop(), command.delay_ms / 1000
-                self._check_timer = loop.call_later(delay_s, self.feed, ev.CheckDue())
-            case ev.Store():
-                self._stores.put_nowait(command)
-            case ev.Publish():
-                self._publish(command.snapshot)
-            case ev.RoundEnded() | ev.Conflict() | ev.LifecycleTrace() | ev.TrustAdopted():
-                self._notify(command)
+    def _guard(self, first: Callable[[], None] | None) -> None:
+        """Call `first`, and handle all waiting events. An exception ends `run`."""
+        if self._failure.done():
+            return
+        self._is_ready = False
+        try:
+            if first is not None:
+                first()
+            while self._events:
+                self._execute(self._follower.handle(self._events.popleft(), self._clock()))
+        except Exception as error:  # noqa: BLE001 (the event loop would only log it)
+            self._fail(error)
+        else:
+            self._is_ready = True
 
-    def _schedule_round(self, delay_s: float) -> None:
-        if self._timer is not None:
-            self._timer.cancel()
-        self._timer = asyncio.get_running_loop().call_later(delay_s, self._start_round)
+    def _fail(self, error: Exception) -> None:
+        if not self._failure.done():
+            self._failure.set_result(error)
+
+    def _execute(self, commands: list[ev.Command]) -> None:
+        for command in commands:
+            match command:
+                case ev.ReadPeer():
+                    tag = next(self._tags).to_bytes(8)
+                    self._peers[command.peer].send(command, tag, partial(self._on_read, command))
+                case ev.CheckAfter():
+                    if self._check_timer is not None:
+                        self._check_timer.cancel()
+                    delay_s = command.delay_ms / 1000
+                    self._check_timer = self._loop.call_later(delay_s, self.feed, _CHECK_DUE)
+                case ev.WakeAfter():
+                    if self._round_timer is not None:
+                        self._round_timer.cancel()
+                    delay_s = command.delay_ms / 1000
+                    self._round_timer = self._loop.call_later(delay_s, self._start_round)
+                case ev.Store():
+                    self._marks.submit(command.body, partial(self._on_saved, command.generation))
+                case ev.Publish():
+                    self._publish(command.snapshot)
+                case ev.RoundEnded() | ev.Conflict() | ev.LifecycleTrace() | ev.TrustAdopted():
+                    self._notify(command)
+
+    def _tick(self) -> None:
+        self._check_timer = self._loop.call_later(TICK_S, self._tick)
+        self.feed(_TICKED)
 
     def _start_round(self) -> None:
-        self._events.put_nowait(self._round_due())
+        self.feed(_TICKED)
+        self._guard(self._handle_round_due)
+
+    def _handle_round_due(self) -> None:
+        now = self._clock()
+        self._execute(self._follower.handle(self._round_due(), now))
 
     def _round_due(self) -> ev.RoundDue:
-        # The nonce is drawn only now, so that no peer can know it in advance.
-        return ev.RoundDue(self._jitter(), self._random_bytes(NONCE_BYTES), self._local_status())
+        # The nonce is drawn only now, after the clocks were read, so that nobody knew it earlier.
+        drawn = self._random_bytes(NONCE_BYTES + 2)
+        jitter = int.from_bytes(drawn[NONCE_BYTES:]) / 0xFFFF
+        return ev.RoundDue(jitter, drawn[:NONCE_BYTES], self._local_status())
+
+    def _on_read(self, command: ev.ReadPeer, result: ev.PeerReplied | Exception) -> None:
+        if isinstance(result, ev.PeerReplied):
+            self.feed(result)
+        elif not isinstance(result, PeerError):
+            self._fail(result)
+        elif not self._failure.done():
+            try:
+                self._notify(PeerProblem(command.peer, result.kind, result.detail))
+            except Exception as error:  # noqa: BLE001 (as in `_guard`)
+                self._fail(error)
+            self.feed(ev.PeerFailed(command.peer, command.round, result.kind))
+
+    def _on_saved(self, generation: int, error: Exception | None) -> None:
+        if error is None:
+            self.feed(ev.Stored(generation))
+        elif isinstance(error, OSError):
+            self.feed(ev.StoreFailed(generation))
+        else:
+            self._fail(error)
+
+    def _on_hint(self, peer: PeerId) -> None:
+        left_s = self._next_hint_s - self._loop.time()
+        if left_s <= 0:
+            self._next_hint_s = self._loop.time() + HINT_GAP_S
+            self.feed(ev.PeerHinted(0.5, peer=peer))
+            return
+        if not self._waiting_hints:
+            self._hint_timer = self._loop.call_later(left_s, self._feed_waiting_hints)
+        self._waiting_hints[peer] = None
+
+    def _feed_waiting_hints(self) -> None:
+        peers, self._waiting_hints = self._waiting_hints, {}
+        for peer in peers:
+            self.feed(ev.PeerHinted(0.5, peer=peer))
 
     async def _write_last_report(self) -> None:
         """Tell the fleet that this sidecar was shut down, so that no command waits for it."""
         if not self._local_status().is_draining:
             return
-        if writer := self._follower.make_report(self._round_due(), self._clock()):
+        now = self._clock()
+        if writer := self._follower.make_report(self._round_due(), now):
             with suppress(TimeoutError):
                 async with asyncio.timeout(LAST_REPORT_S):
                     await write_to_peers(self._peers, writer, self._random_bytes)
-
-    def _jitter(self) -> float:
-        return int.from_bytes(self._random_bytes(2)) / 0xFFFF
-
-    async def _read_loop(self, peer: PeerId) -> None:
-        while True:
-            command = await self._reads[peer].get()
-            try:
-                reply = await self._peers[peer].exchange(command, self._random_bytes(16))
-            except PeerError as error:
-                self._notify(PeerProblem(peer, error.kind, error.detail))
-                self._events.put_nowait(ev.PeerFailed(peer, command.round, error.kind))
-            else:
-                self._events.put_nowait(reply)
-
-    async def _store_loop(self) -> None:
-        loop = asyncio.get_running_loop()
-        while True:
-            store = await self._stores.get()
-            self._saving = loop.run_in_executor(self._disk, self._saver.save, store.body)
-            try:
-                await asyncio.shield(self._saving)
-            except OSError:
-                self._events.put_nowait(ev.StoreFailed(store.generation))
-            else:
-                self._events.put_nowait(ev.Stored(store.generation))
-
-    async def _store_final_state(self) -> None:
-        # An older save must be finished first, or it could overwrite the final marks.
-        if self._saving is not None:
-            await asyncio.wait([self._saving])
-        body = self._follower.final_state()
-        if body is not None:
-            with suppress(
-                OSError
-            ):  # after an earlier disk error, the gate is closed already (EG406)
-                loop = asyncio.get_running_loop()
-                await loop.run_in_executor(self._disk, self._saver.save, body)
-        self._disk.shutdown(wait=False)
-
-    async def _hint_loop(self, peer: PeerId) -> None:
-        while True:
-            try:
-                async for _ in self._peers[peer].hints(self._channel):
-                    self._events.put_nowait(
-                        ev.PeerHinted(
-                            self._jitter(),
-                            self._random_bytes(NONCE_BYTES),
-                            self._local_status(),
-                            peer,
-                        )
-                    )
-                    await asyncio.sleep(HINT_GAP_S)
-            except PeerError:
-                pass  # polling continues, and the subscription is renewed below
-            await asyncio.sleep(RESUBSCRIBE_S * (0.5 + self._jitter()))
-
-    async def _tick_loop(self) -> None:
-        while True:
-            self._events.put_nowait(ev.Ticked())
-            await asyncio.sleep(clock_watch.PERIOD_MS / 1000)
 
 
 async def write_to_peers(
@@ -245,7 +270,8 @@ async def write_to_peers(
                 command = ev.ReadPeer(peer, 0, (), (), WRITE_REPLY_BYTES, (), writer.commands(peer))
                 reply = await peers[peer].exchange(command, random_bytes(16))
                 is_due = writer.on_written(
-                    peer, is_accepted=reply.writes_accepted, is_denied=reply.writes_denied
-                )
+                    peer, is_accepted=reply.writes_accepted, is_denied=reply.writes_denied,
+                    connection=reply.connection,
+                )  # fmt: skip
 
     await asyncio.gather(*(write(peer) for peer in peers))

@@ -1,42 +1,43 @@
-"""A client for one Redis peer: one connection, one batch of commands at a time.
+"""A client for one Redis peer. Batches and hints share one connection.
 
-* Each batch ends with ECHO and a tag that was never used before. The replies count only if the last
-  one is this tag, so the late reply to an earlier batch can't be mistaken for a new one.
-* A cancellation, an error or an unexpected reply closes the connection. The next batch connects
-  anew. Only `run`, and writes before a read, return an error reply as a value.
-* After a timeout, the connection is reused only if the late replies arrive completely. They are
-  dropped (`redis_connector.py`).
+* Any number of callers can run batches at the same time (`redis_pipeline.py`).
+* An error reply fails its batch and closes the connection. Only `run`, writes before a read, and
+  the lengths of hashes return an error reply as a value.
 * A batch waits for a new connection within its own timeout. The attempt to connect has longer
   timeouts, and continues after the batch has failed (`redis_connector.py`).
 * The size of replies is limited before they are buffered (`resp.py`).
 * Values are returned as bytes. This module neither parses nor trusts them.
+* Strings are read with GET. MGET would save 13 bytes for each further key, but hide a key of the
+  wrong type, and not every account may use it.
 """
 
 import asyncio
 import re
-from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
+from functools import lru_cache, partial
 from typing import TypeAlias, TypeVar
 
 from sidecar.config.sections import PeerAddress
 from sidecar.core.follower.events import PeerReplied, ReadPeer, WriteCommand
+from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal
-from sidecar.sync.peer_diagnosis import describe_error
-from sidecar.sync.redis_connection import Connection
 from sidecar.sync.redis_connector import Connector
-from sidecar.sync.reply_timeout import answered_within
+from sidecar.sync.redis_pipeline import Batch, Pipeline
 from sidecar.sync.resolver import Resolver
-from sidecar.sync.resp import Reply, Scalar
+from sidecar.sync.resp import Replies, encode
+from sidecar.sync.subscription import Subscription, hello_replies
 
 __all__ = ["Peer", "PeerError", "PeerFault"]
 
 T = TypeVar("T")
 CommandLine: TypeAlias = WriteCommand
-_WrittenAndRead: TypeAlias = tuple[dict[str, tuple[bytes, ...]], tuple[PeerFault | None, ...]]
+_Keys: TypeAlias = tuple[str, ...]
 
-REPLY_BYTES = 4096  # maximum size of replies to writes, and of one hint
+REPLY_BYTES = 4096  # maximum size of replies to writes
 TIME_MAX_BYTES = 256
+MANY_ORDERS_BYTES = 512 * 1024  # half of what the shipped settings permit a subscriber
 
 
 def _no_jitter() -> float:
@@ -62,12 +63,9 @@ class Peer:
         resolver: Resolver | None = None,
     ) -> None:
         self.address = address
-        self._timeout_ms = timeout_ms
-        self._connector = Connector(address, timeout_ms, jitter, resolver)
-        self._connection: Connection | None = None
-        self._subscription: Connection | None = None
-        self._busy = False
-        self._connections = 0
+        self._pipeline = Pipeline(Connector(address, timeout_ms, jitter, resolver), timeout_ms)
+        self._subscription: Subscription | None = None
+        self._may_have_many_orders = False
 
     @property
     def id(self) -> str:
@@ -77,10 +75,37 @@ class Peer:
     @property
     def connected(self) -> bool:
         """Whether a connection is open for the next batch."""
-        return self._connection is not None
+        return self._pipeline.is_connected
+
+    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
+        """Call `on_hint` after messages on a channel, from the end of the next batch on.
+
+        Hints can be lost, and a peer may refuse to send any (`subscription.py`).
+        """
+        self._pipeline.subscriber = self._subscription = Subscription(
+            self._pipeline, channel, on_hint
+        )
+
+    def send(
+        self, command: ReadPeer, tag: bytes, on_result: Callable[[PeerReplied | Exception], None]
+    ) -> None:
+        """Write and then read, in one round trip.
+
+        Args:
+            command: The keys to write and to read.
+            tag: Bytes that were never used in a batch for this peer.
+            on_result: Takes the reply or the error, once and possibly before this returns. It must
+                not raise an exception. An error other than PeerError is a bug.
+        """
+        self._pipeline.add(self._read_batch(command, on_result), tag)
+
+    async def exchange(self, command: ReadPeer, tag: bytes) -> PeerReplied:
+        """Like `send`, but return the reply or raise the error."""
+        result: asyncio.Future[PeerReplied] = asyncio.get_running_loop().create_future()
+        return await self._wait(self._read_batch(command, partial(_set, result)), tag, result)
 
     async def read(
-        self, strings: tuple[str, ...], hashes: tuple[str, ...], max_bytes: int, tag: bytes
+        self, strings: _Keys, hashes: _Keys, max_bytes: int, tag: bytes
     ) -> dict[str, tuple[bytes, ...]]:
         """Read keys in one round trip.
 
@@ -94,13 +119,10 @@ class Peer:
             The values by key, for each requested key. They are not verified.
 
         Raises:
-            PeerError: The batch failed, and the connection was closed.
+            PeerError: The batch failed.
         """
-        commands: list[CommandLine] = [("GET", key) for key in strings]
-        commands += [("HVALS", key) for key in hashes]
-        return await self._batch(
-            commands, max_bytes, tag, lambda replies: _values_by_key(strings, hashes, replies)
-        )
+        command = ReadPeer(PeerId(self.id), 0, strings, hashes, max_bytes)
+        return dict((await self.exchange(command, tag)).values)
 
     async def execute(
         self, command: ReadPeer, tag: bytes
@@ -116,54 +138,10 @@ class Peer:
             The values are valid even if a write was denied.
 
         Raises:
-            PeerError: The batch failed, and the connection was closed.
+            PeerError: The batch failed.
         """
-        values, faults = await self.write_and_read(command, tag)
-        return values, not any(faults)
-
-    async def write_and_read(self, command: ReadPeer, tag: bytes) -> _WrittenAndRead:
-        """Like `execute`, but return for each write why it was refused, or None if it was accepted.
-
-        The fault is DENIED if the account lacks the permission.
-        """
-        return await self._write_and_read(command, tag, {})
-
-    async def exchange(self, command: ReadPeer, tag: bytes) -> PeerReplied:
-        """Like `execute`, but return the event for the follower."""
-        lengths: dict[str, int] = {}
-        values, faults = await self._write_and_read(command, tag, lengths)
-        return PeerReplied(
-            command.peer, command.round, values, not any(faults), PeerFault.DENIED in faults,
-            lengths, self._connections,
-        )  # fmt: skip
-
-    async def _write_and_read(
-        self, command: ReadPeer, tag: bytes, lengths: dict[str, int]
-    ) -> _WrittenAndRead:
-        reads: list[CommandLine] = [("GET", key) for key in command.strings]
-        reads += [("HGET", key, field) for key, field in command.fields]
-        reads += [("HVALS", key) for key in command.hashes]
-        single = (
-            *command.before_writes,
-            *command.strings,
-            *(redis_keys.field_name(key, field) for key, field in command.fields),
-        )
-
-        async def talk(connection: Connection) -> _WrittenAndRead:
-            first: list[CommandLine] = [("GET", key) for key in command.before_writes]
-            counts: list[CommandLine] = [("HLEN", key) for key in command.lengths]
-            await connection.send([*first, *command.writes, *counts, *reads, ("ECHO", tag)])
-            connection.limit(command.max_bytes + len(tag))
-            replies = [await connection.reply() for _ in first]
-            faults = tuple([await _write_fault(connection) for _ in command.writes])
-            for key in command.lengths:
-                if isinstance(length := await connection.any_reply(0), int):
-                    lengths[key] = length
-            replies += [await connection.reply() for _ in reads]
-            await _expect_tag(connection, tag)
-            return _values_by_key(single, command.hashes, replies), faults
-
-        return await self._talk(talk, tag)
+        reply = await self.exchange(command, tag)
+        return dict(reply.values), reply.writes_accepted
 
     async def run(
         self,
@@ -185,19 +163,11 @@ class Peer:
             `TooLong` or `LeftOut`. None of them closes the connection.
 
         Raises:
-            PeerError: The batch failed, and the connection was closed. Some commands may have run.
+            PeerError: The batch failed. Some commands may have run.
         """
         each_bytes = max_bytes if value_max_bytes is None else value_max_bytes
-
-        async def talk(connection: Connection) -> list[BatchReply]:
-            await connection.send([*commands, ("ECHO", tag)])
-            connection.limit(max_bytes)
-            replies = [await connection.any_reply(each_bytes) for _ in commands]
-            connection.limit(len(tag))
-            await _expect_tag(connection, tag)
-            return replies
-
-        return await self._talk(talk, tag)
+        replies = Replies(len(commands), max_bytes, value_max_bytes=each_bytes)
+        return await self._run(commands, replies, tag, lambda values: values)
 
     async def write(self, commands: Sequence[CommandLine], tag: bytes) -> None:
         """Run SET, PSETEX, HSET and PUBLISH commands in one round trip, in this order.
@@ -207,176 +177,151 @@ class Peer:
             tag: Bytes that were never used in a batch for this peer.
 
         Raises:
-            PeerError: The batch failed, and the connection was closed. Some commands may have run.
+            PeerError: The batch failed. Some commands may have run.
         """
-        await self._batch(
-            commands, REPLY_BYTES, tag, lambda replies: _check_written(commands, replies)
-        )
+        replies = Replies(len(commands), REPLY_BYTES)
+        await self._run(commands, replies, tag, partial(_check_written, commands))
 
     async def read_time_ms(self, tag: bytes) -> int:
-        """Return the wall clock of the peer, in milliseconds since 1970.
+        """Return the wall clock of the peer, in milliseconds since 1970, or raise PeerError."""
+        return await self._run([("TIME",)], Replies(1, TIME_MAX_BYTES), tag, _as_time_ms)
 
-        Raises:
-            PeerError: The batch failed, and the connection was closed.
-        """
-        return await self._batch([("TIME",)], TIME_MAX_BYTES, tag, _as_time_ms)
-
-    async def hints(self, channel: str) -> AsyncGenerator[None, None]:
-        """Yield at each message on a channel. The content of the messages is ignored.
-
-        This uses a connection of its own. It ends only with PeerError; then the caller can
-        subscribe again.
-        """
-        if self._connector.is_failing:
-            raise PeerError(
-                PeerFault.CLOSED, "no subscription while the peer does not answer batches"
-            )
-        connection = self._subscription = await self._connector.open()
-        try:
-            async with asyncio.timeout(self._timeout_ms / 1000):
-                await connection.send([("SUBSCRIBE", channel)])
-                connection.limit(REPLY_BYTES)
-                _expect_push(await connection.reply(), b"subscribe")
-            while True:
-                connection.limit(REPLY_BYTES)
-                _expect_push(await connection.reply(), b"message")
-                yield
-        except TimeoutError:
-            raise PeerError(
-                PeerFault.TIMEOUT, f"no subscription in {self._timeout_ms} ms"
-            ) from None
-        except OSError as error:
-            raise PeerError(PeerFault.CLOSED, describe_error(error)) from None
-        finally:
-            self._subscription = None
-            connection.abort()
+    async def hello(self, tag: bytes) -> BatchReply:
+        """Return the reply to HELLO: names and values in turn. Failures raise PeerError."""
+        return await self._run([("HELLO",)], hello_replies(), tag, lambda values: values[0])
 
     def close(self) -> None:
         """Close the connection. The next batch opens a new one."""
-        self._connector.close()
-        self._close_connection()
+        self._pipeline.close()
 
-    async def _batch(
+    def _read_batch(
+        self, command: ReadPeer, on_result: Callable[[PeerReplied | Exception], None]
+    ) -> Batch[PeerReplied]:
+        commands, keys, has_blobs = _encode_reads(
+            command.lengths, command.strings, command.fields, command.hashes
+        )
+        if command.writes:
+            commands = encode(command.writes) + commands
+        if command.before_writes:
+            commands = _encode_reads((), command.before_writes, (), ())[0] + commands
+        first = len(command.before_writes)
+        may_fail = range(first, first + len(command.writes) + len(command.lengths))
+        count = may_fail.stop + len(keys) + len(command.hashes)
+        replies = Replies(count, command.max_bytes, may_fail=may_fail)
+        if self._subscription is not None:
+            if has_blobs or (command.hashes and self._may_have_many_orders):
+                self._subscription.interrupt()
+            if command.hashes:
+                on_result = partial(self._note_size, replies, command.max_bytes, on_result)
+        return Batch(commands, replies, partial(self._decode, command, keys), on_result)
+
+    def _note_size(
+        self,
+        replies: Replies,
+        max_bytes: int,
+        on_result: Callable[[PeerReplied | Exception], None],
+        result: PeerReplied | Exception,
+    ) -> None:
+        is_closed = isinstance(result, PeerError) and result.fault is PeerFault.CLOSED
+        self._may_have_many_orders = is_closed or max_bytes - replies.bytes_left > MANY_ORDERS_BYTES
+        on_result(result)
+
+    def _decode(self, command: ReadPeer, keys: _Keys, replies: list[BatchReply]) -> PeerReplied:
+        rest = iter(replies)
+        values: dict[str, tuple[bytes, ...]] = {}
+        for key in command.before_writes:
+            values[key] = _as_value(next(rest))
+        is_accepted, is_denied = True, False
+        for _ in command.writes:
+            reply = next(rest)
+            if reply is None or isinstance(reply, Refusal):
+                is_accepted = False
+                is_denied |= reply is not None and reply.fault is PeerFault.DENIED
+        lengths: dict[str, int] = {}
+        for key in command.lengths:
+            if isinstance(reply := next(rest), int):
+                lengths[key] = reply
+        for key in keys:
+            values[key] = _as_value(next(rest))
+        for key in command.hashes:
+            values[key] = _as_values(next(rest))
+        number = self._pipeline.connections
+        return PeerReplied(
+            command.peer, command.round, values, is_accepted, is_denied, lengths, number
+        )
+
+    async def _run(
         self,
         commands: Sequence[CommandLine],
-        max_bytes: int,
+        replies: Replies,
         tag: bytes,
-        accept: Callable[[list[Reply]], T],
+        decode: Callable[[list[BatchReply]], T],
     ) -> T:
-        async def talk(connection: Connection) -> T:
-            await connection.send([*commands, ("ECHO", tag)])
-            connection.limit(max_bytes + len(tag))
-            replies = [await connection.reply() for _ in commands]
-            await _expect_tag(connection, tag)
-            return accept(replies)
+        result: asyncio.Future[T] = asyncio.get_running_loop().create_future()
+        batch = Batch(encode(commands), replies, decode, partial(_set, result))
+        return await self._wait(batch, tag, result)
 
-        return await self._talk(talk, tag)
-
-    async def _talk(self, talk: Callable[[Connection], Awaitable[T]], tag: bytes) -> T:
-        assert not self._busy, "one batch at a time: replies are matched to requests by order"
-        self._busy = True
+    async def _wait(self, batch: Batch[T], tag: bytes, result: "asyncio.Future[T]") -> T:
+        self._pipeline.add(batch, tag)
         try:
-            async with answered_within(self._timeout_ms / 1000):
-                result = await talk(await self._get_connection())
-        except TimeoutError:
-            raise self._on_timeout(tag) from None
-        except (PeerError, OSError) as error:
-            raise self._on_failure(error) from None
-        except BaseException:  # after a cancellation, the next batch would read this one's replies
-            self.close()
+            return await result
+        except asyncio.CancelledError:
+            self._pipeline.cancel(batch)
             raise
-        finally:
-            self._busy = False
-        self._connector.on_success()
-        return result
-
-    async def _get_connection(self) -> Connection:
-        if self._connection is not None and self._connector.has_moved(self._connection):
-            self._close_connection()
-            if self._subscription is not None:
-                self._subscription.abort()  # the caller of `hints` then subscribes again
-        if self._connection is None:
-            self._connection = await self._connector.connect()
-            self._connections += 1
-        return self._connection
-
-    def _on_timeout(self, tag: bytes) -> PeerError:
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            self._connector.recover(connection, tag)
-        return self._connector.timeout_error()  # a running attempt to connect continues
-
-    def _on_failure(self, error: PeerError | OSError) -> PeerError:
-        connection = self._connection
-        if connection is None:
-            assert isinstance(error, PeerError), "the connector raises no other"
-            return error
-        explained = connection.explain(error)
-        self._close_connection()
-        self._connector.on_failure(explained)
-        return explained
-
-    def _close_connection(self) -> None:
-        connection, self._connection = self._connection, None
-        if connection is not None:
-            connection.abort()
 
 
-async def _expect_tag(connection: Connection, tag: bytes) -> None:
-    if await connection.reply() != tag:
-        raise PeerError(PeerFault.PROTOCOL, "the reply belongs to another request")
+def _set(future: "asyncio.Future[T]", result: T | Exception) -> None:
+    if future.done():
+        return
+    if isinstance(result, PeerError):  # a copy, because several batches can fail with one error
+        future.set_exception(PeerError(result.fault, result.detail))
+    elif isinstance(result, Exception):
+        future.set_exception(result)
+    else:
+        future.set_result(result)
 
 
-async def _write_fault(connection: Connection) -> PeerFault | None:
-    reply = await connection.any_reply(0)
-    if isinstance(reply, Refusal):
-        return reply.fault
-    return PeerFault.REFUSED if reply is None else None
+@lru_cache(32)
+def _encode_reads(
+    lengths: _Keys, strings: _Keys, fields: tuple[tuple[str, str], ...], hashes: _Keys
+) -> tuple[bytes, _Keys, bool]:
+    """Return the commands, the names of the single values, and whether one of them is a blob."""
+    # A length is read before the values, so that it never counts a value that they lack.
+    commands: list[CommandLine] = [("HLEN", key) for key in lengths]
+    commands += [("GET", key) for key in strings]
+    commands += [("HGET", key, field) for key, field in fields]
+    commands += [("HVALS", key) for key in hashes]
+    keys = (*strings, *(redis_keys.field_name(key, field) for key, field in fields))
+    return encode(commands), keys, any("}:blob:" in key for key in strings)
 
 
-def _values_by_key(
-    strings: tuple[str, ...], hashes: tuple[str, ...], replies: list[Reply]
-) -> dict[str, tuple[bytes, ...]]:
-    split = len(strings)
-    one: list[list[Scalar]] = [
-        [] if reply is None else [_as_value(reply)] for reply in replies[:split]
-    ]
-    many = [_as_array(reply) for reply in replies[split:]]
-    return dict(zip((*strings, *hashes), map(_as_strings, one + many), strict=True))
-
-
-def _as_value(reply: Reply) -> Scalar:
+def _as_value(reply: BatchReply) -> tuple[bytes, ...]:
+    if reply is None:
+        return ()
+    if isinstance(reply, bytes):
+        return (reply,)
     if isinstance(reply, list):
         raise PeerError(PeerFault.PROTOCOL, "the peer sent an array instead of a value")
-    return reply
+    raise PeerError(PeerFault.PROTOCOL, "the peer sent a value that is not a string")
 
 
-def _as_array(reply: Reply) -> list[Scalar]:
+def _as_values(reply: BatchReply) -> tuple[bytes, ...]:
     if not isinstance(reply, list):
         raise PeerError(PeerFault.PROTOCOL, "the peer sent a value instead of an array")
-    return reply
+    strings = [value for value in reply if isinstance(value, bytes)]
+    if len(strings) != len(reply):
+        raise PeerError(PeerFault.PROTOCOL, "the peer sent a value that is not a string")
+    return tuple(strings)
 
 
-def _as_time_ms(replies: list[Reply]) -> int:
-    time = re.fullmatch(rb"(\d{1,11}) (\d{1,6})", b" ".join(_as_strings(_as_array(replies[0]))))
+def _as_time_ms(replies: list[BatchReply]) -> int:
+    time = re.fullmatch(rb"(\d{1,11}) (\d{1,6})", b" ".join(_as_values(replies[0])))
     if time is None:
         raise PeerError(PeerFault.PROTOCOL, "the peer sent no time")
     return int(time[1]) * 1000 + int(time[2]) // 1000
 
 
-def _as_strings(values: list[Scalar]) -> tuple[bytes, ...]:
-    strings = tuple(value for value in values if isinstance(value, bytes))
-    if len(strings) != len(values):
-        raise PeerError(PeerFault.PROTOCOL, "the peer sent a value that is not a string")
-    return strings
-
-
-def _check_written(commands: Sequence[CommandLine], replies: list[Reply]) -> None:
+def _check_written(commands: Sequence[CommandLine], replies: list[BatchReply]) -> None:
     for command, reply in zip(commands, replies, strict=True):
         if not (reply == "OK" if command[0] in ("SET", "PSETEX") else isinstance(reply, int)):
             raise PeerError(PeerFault.PROTOCOL, f"unexpected reply to {command[0]!r}")
-
-
-def _expect_push(reply: Reply, kind: bytes) -> None:
-    if not isinstance(reply, list) or reply[:1] != [kind]:
-        raise PeerError(PeerFault.PROTOCOL, "unexpected reply on the subscription")

@@ -9,9 +9,6 @@
   always 500 ms after the start of the previous one, minus a random part of up to one half. So a
   peer that returns is used again within about half a second.
 * Each attempt tries all addresses of the host name and reads the credentials anew.
-* If the replies to a batch are late, the connection is kept if they arrive within another timeout.
-  They are dropped. Otherwise, a server that was busy for a moment would have to serve new logins of
-  all its clients at once.
 """
 
 import asyncio
@@ -76,9 +73,6 @@ class Attempt:
         """Return an error that names the current step."""
         return PeerError(PeerFault.TIMEOUT, _TIMEOUT_CAUSES[self._stage])
 
-    def abort(self) -> None:
-        """Do nothing: cancelling the task closes everything that `run` has opened."""
-
     async def run(self) -> Connection | PeerError:
         """Try every IP address. If all fail, return the error of the most advanced step.
 
@@ -131,44 +125,10 @@ class Attempt:
             try:
                 login = _login(peer.username, access.secret or peer.password)
                 await connection.log_in(login, peer.db)
-            except (PeerError, ConnectionError) as error:
-                connection.abort()
-                raise connection.explain(error) from None
             except BaseException:
                 connection.abort()
                 raise
         return connection
-
-
-class Recovery:
-    """Waits for the late replies to a batch, so that the connection can be used again.
-
-    Args:
-        connection: The connection.
-        tag: The last reply to the batch.
-        timeout_ms: How long the batch has waited, and how long to wait now.
-    """
-
-    def __init__(self, connection: Connection, tag: bytes, timeout_ms: int) -> None:
-        self._connection, self._tag, self._timeout_ms = connection, tag, timeout_ms
-
-    def timeout_error(self) -> PeerError:
-        """Return an error that names the timeout."""
-        return PeerError(PeerFault.TIMEOUT, f"no answer in {self._timeout_ms} ms")
-
-    def abort(self) -> None:
-        """Close the connection. This also works if the task was cancelled before it began."""
-        self._connection.abort()
-
-    async def run(self) -> Connection | PeerError:
-        """Return the connection when the late replies were dropped, or an error."""
-        try:
-            async with asyncio.timeout(self._timeout_ms / 1000):
-                await self._connection.skip_until(self._tag)
-        except (PeerError, OSError):  # TimeoutError is one
-            self._connection.abort()
-            return self.timeout_error()
-        return self._connection
 
 
 class Connector:
@@ -193,7 +153,7 @@ class Connector:
         host = "127.0.0.1" if address.forwarded_port else address.host
         self._resolver = resolver or Resolver(host, address.port)
         self._jitter = jitter
-        self._attempt: Attempt | Recovery = self._new_attempt()
+        self._attempt = self._new_attempt()
         self._task: asyncio.Task[Connection | PeerError] | None = None
         self._started_s = 0.0  # start of the latest attempt, in the event loop's time
         self._failures = 0  # since the last success
@@ -206,37 +166,19 @@ class Connector:
         Raises:
             PeerError: There is none, and none can be expected within the timeout of a batch.
         """
-        while True:
-            now_s = asyncio.get_running_loop().time()
-            if self._task is None:
-                await self._wait_for_backoff(now_s)
-                self._task = self._start(self._new_attempt())
-            elif not self._task.done() and now_s - self._started_s > self._timeout_ms / 1000:
-                if isinstance(self._attempt, Attempt):
-                    raise self._attempt.timeout_error()
-                self.close()
-                continue
-            result = await asyncio.shield(self._task)
-            self._task = None
-            if isinstance(result, Connection):
-                return result
-            self.on_failure(result)
-            if isinstance(self._attempt, Attempt):
-                raise result
-
-    def recover(self, connection: Connection, tag: bytes) -> None:
-        """Keep a connection for the next `connect`, if its late replies arrive soon.
-
-        Args:
-            connection: The connection. This object closes it if the replies don't arrive.
-            tag: The last of the late replies.
-        """
-        self._task = self._start(Recovery(connection, tag, self._timeout_ms))
-
-    def _start(self, attempt: Attempt | Recovery) -> "asyncio.Task[Connection | PeerError]":
         loop = asyncio.get_running_loop()
-        self._started_s, self._attempt = loop.time(), attempt
-        return loop.create_task(attempt.run())
+        if self._task is None:
+            await self._wait_for_backoff(loop.time())
+            self._started_s, self._attempt = loop.time(), self._new_attempt()
+            self._task = loop.create_task(self._attempt.run())
+        elif not self._task.done() and loop.time() - self._started_s > self._timeout_ms / 1000:
+            raise self._attempt.timeout_error()
+        result = await asyncio.shield(self._task)
+        self._task = None
+        if isinstance(result, PeerError):
+            self.on_failure(result)
+            raise result
+        return result
 
     async def open(self) -> Connection:
         """Open a connection that is not shared with `connect`. Failures raise PeerError."""
@@ -282,7 +224,6 @@ class Connector:
             if isinstance(result, Connection):
                 result.abort()
         task.cancel()
-        self._attempt.abort()
 
     async def _wait_for_backoff(self, now_s: float) -> None:
         left_s = self._next_attempt_s - now_s

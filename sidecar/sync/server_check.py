@@ -10,51 +10,47 @@ import asyncio
 import re
 from collections.abc import Callable
 
-from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply, Refusal
+from sidecar.randomness import fresh_bytes
 from sidecar.sync.peer_diagnosis import quote
 from sidecar.sync.redis_client import Peer
-from sidecar.sync.redis_connector import Connector
-from sidecar.sync.resp import ErrorReplyError
 
 VERSION_MIN = (7, 0)
 PAUSE_S = 1.0  # between two looks whether the peer is connected
-TIMEOUT_MS = 2_000
 ATTEMPTS = 3
-FIELDS_MAX = 32
 
 
 async def check_server(peer: Peer, warn: Callable[[str], None]) -> None:
     """Wait for the first connection to a peer, and call `warn` if the server is not supported."""
     for _ in range(ATTEMPTS):
-        await asyncio.sleep(PAUSE_S)  # the first lease must not wait for another connection
+        await asyncio.sleep(PAUSE_S)  # the first lease must not wait for this
         while not peer.connected:  # noqa: ASYNC110 (the peer has no event for this)
             await asyncio.sleep(PAUSE_S)
         try:
-            problem = await find_problem(Connector(peer.address, TIMEOUT_MS, lambda: 0.0))
-        except (PeerError, OSError):
+            problem = find_problem(await peer.hello(fresh_bytes(16)))
+        except PeerError:
             continue  # the rounds of the follower report a peer that fails
         if problem is not None:
             warn(problem)
         return
 
 
-async def find_problem(connector: Connector) -> str | None:
-    """Return why a server is not supported, or None. Failures raise PeerError or OSError."""
-    connection = await connector.open()
-    try:
-        async with asyncio.timeout(TIMEOUT_MS / 1000):
-            await connection.send([("HELLO", "2")])
-            values = await connection.start_of_array(FIELDS_MAX)
-    except ErrorReplyError as error:
-        if "unknown command" not in error.detail:
-            raise
+def find_problem(values: BatchReply) -> str | None:
+    """Return why a server with this reply to HELLO is not supported, or None.
+
+    Raises:
+        PeerError: The reply doesn't tell.
+    """
+    # Redis 6.0 knows HELLO only with an argument.
+    if isinstance(values, Refusal) and re.search("unknown command|wrong number", values.detail):
         return "the peer does not know the command HELLO; use Redis 7.0 or newer, or Valkey"
-    finally:
-        connection.abort()
+    if not isinstance(values, list):
+        raise PeerError(PeerFault.PROTOCOL, "unexpected reply to HELLO")
     fields = {
         name: value.decode("ascii", "replace")
         for name, value in zip(values[::2], values[1::2], strict=False)
-        if isinstance(value, bytes)
+        if isinstance(name, bytes) and isinstance(value, bytes)
     }
     version = fields.get(b"version", "")
     if tuple(map(int, re.findall(r"[0-9]{1,9}", version))) < VERSION_MIN:

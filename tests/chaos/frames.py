@@ -1,7 +1,7 @@
 """Find the ends of RESP values, so that a proxy can forward whole values.
 
 If bytes are not RESP, the connection becomes opaque and is forwarded unread. Source: Redis
-serialization protocol, version 2.
+serialization protocol, versions 2 and 3.
 """
 
 
@@ -46,15 +46,15 @@ def frame_end(data: bytes, start: int) -> int:
     if line_end < 0:
         return -1
     mark, after = data[start : start + 1], line_end + 2
-    if mark in (b"+", b"-", b":"):
+    if mark in (b"+", b"-", b":", b"_"):
         return after
     count = int(data[start + 1 : line_end])
     if mark == b"$":
         end = after if count < 0 else after + count + 2
         return end if end <= len(data) else -1
-    if mark != b"*":
+    if mark not in (b"*", b">", b"%"):
         raise ValueError(f"no value begins with {mark!r}")
-    for _ in range(count):
+    for _ in range(2 * count if mark == b"%" else count):
         after = frame_end(data, after)
         if after < 0:
             return -1

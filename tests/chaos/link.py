@@ -20,6 +20,7 @@ from tests.chaos.frames import Frames, arguments
 from tests.valkey import HOST
 
 Kind = Literal["pass", "delay", "cut", "mute", "deaf", "stall", "trickle", "repeat", "swap"]
+MESSAGE = b">3\r\n$7\r\nmessage\r\n"  # a hint, which answers no command
 Tap = Callable[[str, str, list[bytes]], None]  # process, peer, command
 
 CHUNK = 65_536
@@ -256,7 +257,8 @@ class Wire:
     async def _down(self, peer: asyncio.StreamReader) -> None:
         while data := await peer.read(CHUNK):
             for frame in self._came.feed(data):
-                tag = self._asked.popleft() if self._asked else None
+                is_reply = self._asked and not frame.startswith(MESSAGE)
+                tag = self._asked.popleft() if is_reply else None
                 self._batch.append(frame)
                 # Held until the batch is whole; what belongs to none (a push, AUTH) goes at once.
                 if tag is not None or self._came.opaque or not any(self._asked):

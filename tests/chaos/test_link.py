@@ -56,13 +56,14 @@ async def test_passes_batches_greetings_and_pushes(world: World, valkey: ValkeyS
     assert await world.read(peer) == (b"value",)
     await peer.write([("SET", "key", b"other"), ("PUBLISH", "c", b"")], b"w")
     assert await world.read(peer) == (b"other",)
-    hints = peer.hints("c")
-    hint = asyncio.ensure_future(anext(hints))
+    hint = asyncio.Event()
+    peer.listen("c", hint.set)
+    await world.read(peer)
     while not valkey.do("PUBSUB", "NUMSUB", "c")[1]:  # type: ignore[index]
         await asyncio.sleep(0.01)
     valkey.do("PUBLISH", "c", "x")
-    await hint
-    await hints.aclose()
+    await hint.wait()
+    assert await world.read(peer) == (b"other",)
     assert [b"SET", b"key", b"other"] in world.taps
     peer.close()
 

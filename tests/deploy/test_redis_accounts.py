@@ -6,7 +6,7 @@ authorities.
 
 import asyncio
 import subprocess
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 
@@ -85,16 +85,15 @@ async def test_the_reader_receives_published_messages(
     server: ValkeyServer, clients: dict[str, redis.Redis]
 ) -> None:
     channel = redis_keys.push_channel(DOMAIN)
-    async with asyncio.TaskGroup() as group:
-        heard = group.create_task(_first(peer(server, "reader").hints(channel)))
+    reader, heard = peer(server, "reader"), asyncio.Event()
+    reader.listen(channel, heard.set)
+    await reader.read((KEY,), (), 1000, b"tag")
+    async with asyncio.timeout(10):
         # Nobody may be subscribed yet: publish until somebody was.
-        while not heard.done() and not clients["writer"].publish(channel, b""):
+        while not clients["writer"].publish(channel, b""):
             await asyncio.sleep(0)
-
-
-async def _first(hints: AsyncIterator[None]) -> None:
-    async for _ in hints:
-        return
+        await heard.wait()
+    reader.close()
 
 
 @pytest.mark.redis

@@ -1,11 +1,10 @@
 """Checks for files and for replies of peers: configuration, journal and RESP."""
 
-import asyncio
 import atexit
 import shutil
 import tempfile
-from collections.abc import Awaitable, Callable, Iterable
-from functools import cache, partial
+from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -18,14 +17,14 @@ from sidecar.config.problem import ConfigError
 from sidecar.config.read import Loaded, read_any
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.resp import Reply, ReplyReader
+from sidecar.sync.resp import Replies, ReplyParser
 from tests.audit.journals import KEY, make_journal
 from tests.fuzz.exchanges import pieces_of
 
 RECORDS, SIGNED = 6, 4
 REPLY_MAX_BYTES = 512
-LINE_MAX_BYTES = 256
 VALUE_MAX_BYTES = 8
 
 
@@ -127,16 +126,9 @@ def check_journal(data: bytes) -> None:
 # Replies of a peer.
 
 
-@cache
-def _loop() -> asyncio.AbstractEventLoop:
-    loop = asyncio.new_event_loop()
-    atexit.register(loop.close)
-    return loop
-
-
 def check_resp(data: bytes) -> None:
     """Check replies of a peer, one after the other until the first error."""
-    whole, *cut = [_loop().run_until_complete(_replies(way)) for way in pieces_of(data)]
+    whole, *cut = [_replies(way) for way in pieces_of(data)]
     for other in cut:
         assert whole == other
     sizes = [_size(item) for item in whole[0]]
@@ -145,8 +137,7 @@ def check_resp(data: bytes) -> None:
 
 def check_resp_of_pods(data: bytes) -> None:
     """Check replies with what pods have written: no value above the limit is kept."""
-    read = partial(ReplyReader.read_any, value_max_bytes=VALUE_MAX_BYTES)
-    whole, *cut = [_loop().run_until_complete(_replies(way, read)) for way in pieces_of(data)]
+    whole, *cut = [_replies(way, VALUE_MAX_BYTES) for way in pieces_of(data)]
     assert all(whole == other for other in cut)
     waiting = [*whole[0]]
     while waiting:
@@ -155,33 +146,25 @@ def check_resp_of_pods(data: bytes) -> None:
         assert not isinstance(value, bytes) or len(value) <= VALUE_MAX_BYTES
 
 
-async def _replies(
-    pieces: Iterable[bytes], read: Callable[[ReplyReader], Awaitable[Any]] = ReplyReader.read
+def _replies(
+    pieces: Iterable[bytes], value_max_bytes: int | None = None
 ) -> tuple[list[Any], PeerFault]:
-    stream = asyncio.StreamReader(limit=LINE_MAX_BYTES)
-    parser = ReplyReader(stream)
-    found: list[Reply] = []
-    fault = PeerFault.CLOSED
-
-    async def feed() -> None:
+    parser = ReplyParser()
+    replies = Replies(1, REPLY_MAX_BYTES, value_max_bytes=value_max_bytes)
+    found: list[BatchReply] = []
+    try:
         for piece in pieces:
-            stream.feed_data(piece)
-            await asyncio.sleep(0)
-        stream.feed_eof()
-
-    async with asyncio.TaskGroup() as tasks:
-        tasks.create_task(feed())
-        try:
-            while True:
-                parser.limit(REPLY_MAX_BYTES)
-                found.append(await read(parser))
-        except PeerError as error:
-            assert error.detail
-            fault = error.fault
-    return found, fault
+            parser.feed(piece)
+            while parser.parse(replies):
+                found += replies.values
+                replies = Replies(1, REPLY_MAX_BYTES, value_max_bytes=value_max_bytes)
+    except PeerError as error:
+        assert error.detail
+        return found, error.fault
+    return found, PeerFault.CLOSED
 
 
-def _size(item: Reply) -> int:
+def _size(item: BatchReply) -> int:
     flat = item if isinstance(item, list) else [item]
     assert all(value is None or isinstance(value, (bytes, str, int)) for value in flat)
     return sum(len(value) for value in flat if isinstance(value, (bytes, str)))

@@ -9,8 +9,7 @@ from sidecar.audit.sinks.exporter import RefusedError
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.redis_stream import RedisStream
 from sidecar.config.sections import Sink
-from sidecar.sync.redis_client import Peer
-from sidecar.sync.resp import PeerError
+from sidecar.sync.redis_client import Peer, PeerError
 
 pytestmark = [
     pytest.mark.redis,

@@ -1,6 +1,5 @@
 """`Peer.run`: an error or a long value in one reply leaves the others and the connection alone."""
 
-import asyncio
 from contextlib import closing
 
 import pytest
@@ -13,30 +12,16 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
 from sidecar.sync.redis_client import Peer
-from sidecar.sync.resp import ELEMENT_BYTES, ReplyReader
+from sidecar.sync.resp import ELEMENT_BYTES, Replies, ReplyParser
 from tests.valkey import ValkeyServer
 
 
-class Pieces(asyncio.StreamReader):
-    """Returns a few bytes at a time."""
-
-    size = 1
-
-    async def read(self, n: int = -1) -> bytes:
-        return await super().read(min(n, self.size))
-
-
 def read(raw: bytes, count: int = 1, limit: int = 100, piece: int = 1000) -> list[BatchReply]:
-    async def run() -> list[BatchReply]:
-        stream = Pieces()
-        stream.size = piece
-        stream.feed_data(raw)
-        stream.feed_eof()
-        replies = ReplyReader(stream)
-        replies.limit(limit)
-        return [await replies.read_any(5) for _ in range(count)]
-
-    return asyncio.run(run())
+    parser, replies = ReplyParser(), Replies(count, limit, value_max_bytes=5)
+    for at in range(0, len(raw), piece):
+        parser.feed(raw[at : at + piece])
+        parser.parse(replies)
+    return replies.values
 
 
 @given(st.lists(st.binary(max_size=9), max_size=8), st.integers(1, 12))
@@ -83,7 +68,6 @@ async def test_each_command_gets_its_own_reply_or_refusal(valkey: ValkeyServer) 
         ]  # fmt: skip
         assert peer.connected
         want = ReadPeer(PeerId("p"), 0, ("s",), (), 100, (), tuple(commands[:3]))
-        assert await peer.write_and_read(want, b"2") == (
-            {"s": (b"value",)},
-            (None, PeerFault.DENIED, PeerFault.WRONG_TYPE),
-        )
+        reply = await peer.exchange(want, b"2")
+        assert reply.values == {"s": (b"value",)}
+        assert (reply.writes_accepted, reply.writes_denied) == (False, True)

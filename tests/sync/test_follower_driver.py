@@ -3,7 +3,7 @@
 import asyncio
 import os
 import threading
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from typing import Any
 
@@ -79,9 +79,14 @@ class Peer:
         self.reads = 0
         self.takes = True
         self.written: list[WriteCommand] = []
-        self.hinted = asyncio.Event()
 
-    async def exchange(self, want: ReadPeer, tag: bytes) -> PeerReplied:
+    def send(self, want: ReadPeer, tag: bytes, on_result: Callable[[Any], None]) -> None:
+        try:
+            asyncio.get_running_loop().call_soon(on_result, self.reply(want))
+        except PeerError as error:
+            on_result(error)
+
+    def reply(self, want: ReadPeer) -> PeerReplied:
         self.reads += 1
         if self.fails:
             raise PeerError(PeerFault.TIMEOUT, "silent")
@@ -95,11 +100,8 @@ class Peer:
         values = {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}
         return PeerReplied(want.peer, want.round, values, self.takes or not want.writes)
 
-    async def hints(self, channel: str) -> AsyncIterator[None]:
-        while True:
-            await self.hinted.wait()
-            self.hinted.clear()
-            yield
+    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
+        self.hint = on_hint
 
 
 class Saver:
@@ -220,7 +222,7 @@ async def test_a_hint_starts_the_next_round_early() -> None:
     rig = Rig(poll_ms=3_600_000)
     task = asyncio.get_running_loop().create_task(rig.driver.run())
     await rig.rounds(1)
-    rig.peers[PEERS[1]].hinted.set()
+    rig.peers[PEERS[1]].hint()
     await rig.rounds(1)
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
@@ -253,9 +255,50 @@ async def test_a_bug_in_the_follower_ends_the_loop(monkeypatch: pytest.MonkeyPat
         raise AssertionError("a bug")
 
     monkeypatch.setattr(Follower, "handle", broken)
-    with pytest.raises(ExceptionGroup) as caught:
+    with pytest.raises(AssertionError, match="a bug"):
         await rig.driver.run()
-    assert caught.group_contains(AssertionError, match="a bug")
+
+
+@pytest.mark.parametrize("place", ["publish", "notify", "local_status", "save", "peer"])
+async def test_a_bug_in_any_callback_ends_the_loop(place: str) -> None:
+    """The event loop would only log it, and the sidecar would go on without rounds."""
+    rig = Rig()
+
+    def broken(*_: object) -> None:
+        if rig.peers[PEERS[0]].reads and not has_failed:
+            has_failed.append(place)
+            raise AssertionError("a bug")
+
+    has_failed: list[str] = []
+    if place == "save":
+        rig.saver.save = broken
+    if place == "peer":
+        rig.peers[PEERS[1]].send = lambda _, __, on_result: on_result(AssertionError("a bug"))
+    changes = {
+        "publish": broken, "notify": broken, "local_status": lambda: broken() or LocalStatus(),
+    }  # fmt: skip
+    reporting(rig, **{name: call for name, call in changes.items() if name == place})
+    with pytest.raises(AssertionError, match="a bug"):
+        async with asyncio.timeout(10):
+            await rig.driver.run()
+
+
+async def test_the_first_hint_is_read_at_once_and_those_of_other_peers_later() -> None:
+    """All peers announce a halt. Reading it three times would delay the gates of other pods."""
+    rig = Rig(poll_ms=3_600_000)
+    task = asyncio.get_running_loop().create_task(rig.driver.run())
+    await rig.rounds(1)
+    hints: list[PeerId | None] = []
+    rig.driver.feed = lambda event: hints.append(event.peer) if "Hint" in repr(event) else None
+    for peer in (*PEERS, *PEERS):
+        rig.peers[peer].hint()
+    assert hints == ["a"]
+    async with asyncio.timeout(10):
+        while len(hints) == 1:
+            await asyncio.sleep(0)
+    assert hints == ["a", "b", "c", "a"]
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
 
 
 def reporting(rig: Rig, poll_ms: int = 20, **changes: Any) -> None:
@@ -293,7 +336,7 @@ async def test_the_nonce_of_a_report_is_drawn_when_its_round_starts() -> None:
     found = await reported(rig, 3)
     nonces = [one.nonce for one in found]
     assert len(set(nonces)) == len(nonces) >= 2
-    fresh = [raw.hex() for raw in drawn if len(raw) == 32]
+    fresh = [raw[:32].hex() for raw in drawn]
     assert nonces == [nonce for nonce in fresh if nonce in nonces]
 
 
@@ -308,7 +351,25 @@ async def test_no_nonce_is_drawn_between_rounds() -> None:
 
     reporting(rig, poll_ms=3_600_000, random_bytes=draw)
     await reported(rig, 1)
-    assert drawn.count(32) == 1
+    assert sum(count >= 32 for count in drawn) == 1
+
+
+async def test_a_nonce_is_drawn_after_the_clocks_were_read() -> None:
+    """The lease counts from that reading, so nobody may have known the nonce before."""
+    rig = Rig()
+    steps: list[object] = []
+
+    def draw(count: int) -> bytes:
+        steps.append(count >= 32 and "draw")
+        return os.urandom(count)
+
+    reporting(rig, 3_600_000, random_bytes=draw, clock=lambda: steps.append("clock") or clock.now())
+    rig.peers[PEERS[0]].send = lambda *_: steps.append("send")
+    task = asyncio.get_running_loop().create_task(rig.driver.run())
+    await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+    assert steps[steps.index("draw") - 1 :][:3] == ["clock", "draw", "send"]
 
 
 async def test_reports_contain_the_local_status() -> None:

@@ -7,7 +7,7 @@ import ssl
 import struct
 import subprocess
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import aclosing, suppress
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -316,27 +316,6 @@ async def test_many_small_values_count_together_against_the_limit(valkey: Valkey
 
 
 @pytest.mark.redis
-async def test_published_messages_arrive_as_hints(valkey: ValkeyServer) -> None:
-    peer = Peer(valkey.address(), TIMEOUT_MS)
-    writer = Peer(valkey.address(), TIMEOUT_MS)
-    async with aclosing(peer.hints("channel")) as hints:
-        first = asyncio.ensure_future(anext(hints))
-        while valkey.do("PUBSUB", "NUMSUB", "channel") != [b"channel", 1]:
-            await asyncio.sleep(0)
-        await writer.write([("PUBLISH", "channel", b"ignored"), ("PUBLISH", "channel", b"")], b"t")
-        await first
-        await anext(hints)
-        # Meanwhile, another connection carries a batch for the same peer.
-        assert await peer.read(("s",), (), MAX_BYTES, b"t") == {"s": ()}
-        valkey.stop()
-        with pytest.raises(PeerError) as caught:
-            await anext(hints)
-        assert caught.value.fault is PeerFault.CLOSED
-    peer.close()
-    writer.close()
-
-
-@pytest.mark.redis
 async def test_the_client_follows_a_moved_peer_even_if_the_old_server_still_answers(
     make_valkey: ValkeyMaker, serve: Serve, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -350,15 +329,10 @@ async def test_the_client_follows_a_moved_peer_even_if_the_old_server_still_answ
     assert await peer.read(("s",), (), MAX_BYTES, b"0") == {"s": (b"old",)}
     reply = answering(b"$3\r\nnew\r\n$1\r\n1\r\n")
     await serve(reply, host="127.0.0.2", port=at.port)
-    async with asyncio.timeout(10), aclosing(peer.hints("channel")) as hints:
-        hint = asyncio.ensure_future(anext(hints))
-        while old.do("PUBSUB", "NUMSUB", "channel") != [b"channel", 1]:
-            await asyncio.sleep(0)
-        names[:] = ["127.0.0.2"]
+    names[:] = ["127.0.0.2"]
+    async with asyncio.timeout(10):
         while await peer.read(("s",), (), MAX_BYTES, b"1") != {"s": (b"new",)}:
             await asyncio.sleep(0)
-        with pytest.raises(PeerError):
-            await hint
     peer.close()
 
 
@@ -466,9 +440,9 @@ async def test_an_idle_connection_that_was_reset_fails_only_one_batch(
     peer = Peer(await serve(talk), TIMEOUT_MS)
     await peer.read(("s",), ("h",), MAX_BYTES, b"tag")
     reset.set()
-    assert peer._connection is not None
-    while not peer._connection.is_closing:
-        await asyncio.sleep(0.001)  # the client doesn't notice, because it is not reading
+    assert peer._pipeline._connection is not None
+    while not peer._pipeline._connection.is_closing:
+        await asyncio.sleep(0.001)  # the client has no event for this
     assert await fault_of(peer) is PeerFault.CLOSED
     await peer.read(("s",), ("h",), MAX_BYTES, b"tag")
     peer.close()
@@ -511,15 +485,63 @@ async def test_the_reply_to_a_cancelled_batch_is_never_used_for_the_next(
     peer.close()
 
 
-async def test_a_second_batch_at_the_same_time_is_an_assertion_error(serve: Serve) -> None:
-    peer = Peer(await serve(answering(b"")), TIMEOUT_MS)
-    batch = asyncio.ensure_future(peer.read(("s",), (), MAX_BYTES, b"1"))
-    await asyncio.sleep(0)
-    with pytest.raises(AssertionError, match="one batch at a time"):
-        await peer.read(("s",), (), MAX_BYTES, b"2")
-    batch.cancel()
-    with pytest.raises(asyncio.CancelledError):
-        await batch
+async def test_a_second_batch_does_not_wait_for_the_first_one_or_its_timeout(serve: Serve) -> None:
+    """Rounds, order checks and checkpoints share the connection."""
+    late = asyncio.Event()
+
+    async def talk(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readuntil(b"second")
+        await late.wait()
+        writer.write(b"$3\r\nold\r\n$5\r\nfirst\r\n$3\r\nnew\r\n$6\r\nsecond\r\n")
+        await reader.read(65536)
+
+    peer, loop = Peer(await serve(talk), TIMEOUT_MS), asyncio.get_running_loop()
+    first, second = (
+        loop.create_task(peer.read(("s",), (), MAX_BYTES, tag)) for tag in (b"first", b"second")
+    )
+    while not peer.connected:
+        await asyncio.sleep(0)
+    timer = peer._pipeline._timer
+    timer.waiting[next(iter(timer.waiting))] = loop.time()
+    timer._on_timer(loop)
+    with pytest.raises(PeerError, match="no answer"):
+        await first
+    late.set()
+    assert await second == {"s": (b"new",)}
+    peer.close()
+
+
+async def test_a_connection_whose_late_replies_never_come_is_replaced(serve: Serve) -> None:
+    talks = iter([answering(b"", b""), answering(GOOD)])
+
+    async def talk(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await next(talks)(reader, writer)
+
+    peer = Peer(await serve(talk), 50)
+    reply = None
+    async with asyncio.timeout(10):
+        while reply is None:
+            with suppress(PeerError):
+                reply = await peer.exchange(ReadPeer(PeerId("p"), 1, ("s",), ("h",), 99), b"tag")
+    assert reply.connection == 2
+    peer.close()
+
+
+@pytest.mark.redis
+async def test_a_refused_length_is_left_out_and_a_new_connection_has_a_new_number(
+    valkey: ValkeyServer,
+) -> None:
+    valkey.do("HSET", "h", "a", "1", "b", "2")
+    peer = Peer(valkey.address(), TIMEOUT_MS)
+    check = ReadPeer(PeerId("p"), 0, ("s",), (), MAX_BYTES, lengths=("h", "none"))
+    first = await peer.exchange(check, b"1")
+    valkey.do("ACL", "SETUSER", "default", "-hlen")
+    second = await peer.exchange(check, b"2")
+    peer.close()
+    third = await peer.exchange(check, b"3")
+    peer.close()
+    assert (first.lengths, second.lengths, second.values) == ({"h": 2, "none": 0}, {}, {"s": ()})
+    assert [reply.connection for reply in (first, second, third)] == [1, 1, 2]
 
 
 async def test_a_port_without_a_listener_is_refused() -> None:
@@ -563,33 +585,6 @@ async def test_a_write_succeeds_only_if_the_peer_confirms_it(serve: Serve, reply
     with pytest.raises(PeerError):
         await peer.write([("SET", "k", b"v")], b"tag")
     assert not peer.connected
-
-
-async def test_an_unexpected_reply_to_subscribe_ends_the_hints(serve: Serve) -> None:
-    for reply in (b"+OK\r\n", b"*1\r\n$1\r\nx\r\n", b"*0\r\n", b"$9\r\nsubscribe\r\n"):
-        peer = Peer(await serve(answering(reply)), TIMEOUT_MS)
-        async with aclosing(peer.hints("c")) as hints:
-            with pytest.raises(PeerError) as caught:
-                await anext(hints)
-        assert caught.value.fault is PeerFault.PROTOCOL
-
-
-async def test_huge_message_on_the_channel_ends_the_hints(serve: Serve) -> None:
-    hello = b"*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n"
-    reply = hello + b"*3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$536870912\r\n"
-    peer = Peer(await serve(answering(reply)), TIMEOUT_MS)
-    async with aclosing(peer.hints("c")) as hints:
-        with pytest.raises(PeerError) as caught:
-            await anext(hints)
-    assert caught.value.fault is PeerFault.OVERSIZE
-
-
-async def test_a_subscription_without_a_reply_times_out(serve: Serve) -> None:
-    peer = Peer(await serve(answering(b"")), SHORT_MS)
-    async with aclosing(peer.hints("c")) as hints:
-        with pytest.raises(PeerError) as caught:
-            await anext(hints)
-    assert caught.value.fault is PeerFault.TIMEOUT
 
 
 # --- TLS

@@ -19,9 +19,8 @@ async def test_replies_arrive_in_the_order_of_the_commands(valkey):
     )
     try:
         await made.log_in((), 3)
-        await made.send([("SET", "s", "v"), ("GET", "s"), ("ECHO", b"tag")])
-        made.limit(100)
-        assert [await made.reply() for _ in range(3)] == ["OK", b"v", b"tag"]
+        commands = [("SET", "s", "v"), ("GET", "s"), ("ECHO", b"tag")]
+        assert await made.ask(commands, 100) == ["OK", b"v", b"tag"]
     finally:
         made.abort()
     assert valkey.do("GET", "s") is None, "it was written to another database"

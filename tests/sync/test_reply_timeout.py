@@ -6,9 +6,9 @@ import time
 import pytest
 
 from sidecar.sync.redis_client import Peer, PeerError
-from sidecar.sync.reply_timeout import answered_within
+from sidecar.sync.reply_timeout import ReplyTimer
 
-LIMIT_S = 0.2
+LIMIT_S = 0.05
 
 
 def pause(seconds):
@@ -16,28 +16,24 @@ def pause(seconds):
     time.sleep(seconds)
 
 
-async def test_a_block_that_takes_too_long_times_out():
-    began = time.monotonic()
-    with pytest.raises(TimeoutError):
-        async with answered_within(LIMIT_S):
-            await asyncio.Event().wait()
-    assert time.monotonic() - began >= LIMIT_S
+async def test_requests_time_out_in_order_unless_they_were_answered():
+    loop, ended = asyncio.get_running_loop(), asyncio.Queue()
+    timer, began = ReplyTimer(LIMIT_S, ended.put_nowait), loop.time()
+    for request in "abc":
+        timer.start(request, loop)
+    timer.stop("a")
+    assert [await ended.get(), await ended.get()] == ["b", "c"]
+    assert loop.time() - began >= LIMIT_S - 0.002
+    assert timer._timer is None
 
 
 async def test_a_pause_of_the_process_extends_the_timeout_once():
-    with pytest.raises(TimeoutError):
-        async with answered_within(LIMIT_S):
-            pause(2 * LIMIT_S)
-            await asyncio.sleep(LIMIT_S / 10)  # only the timeout ends this wait
-            went_on = time.monotonic()
-            await asyncio.Event().wait()
-    assert time.monotonic() - went_on < 20 * LIMIT_S
-
-
-async def test_a_block_that_ends_in_time_leaves_no_timer():
-    async with answered_within(LIMIT_S):
-        await asyncio.sleep(0)
-    await asyncio.sleep(2 * LIMIT_S)
+    loop, ended = asyncio.get_running_loop(), asyncio.Queue()
+    ReplyTimer(LIMIT_S, ended.put_nowait).start("a", loop)
+    pause(2 * LIMIT_S)
+    went_on = time.monotonic()
+    await ended.get()
+    assert time.monotonic() - went_on >= LIMIT_S / 2
 
 
 @pytest.mark.redis

@@ -1,30 +1,23 @@
 """Any bytes give a valid reply within the limit, or a `PeerError`."""
 
-import asyncio
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync.resp import ELEMENTS_MAX, GREETING_BYTES, Reply, ReplyReader, encode
+from sidecar.core.peers.replies import BatchReply, TooLong
+from sidecar.sync.resp import ELEMENTS_MAX, NO_REPLIES, Replies, ReplyParser, encode, encode_value
 
 LIMIT = 100
 
 
-def read(raw: bytes, limit: int | None = LIMIT) -> Reply:
+def read(raw: bytes) -> BatchReply:
     """Return the first reply in `raw`, after which the connection ends."""
-
-    async def run() -> Reply:
-        stream = asyncio.StreamReader()
-        stream.feed_data(raw)
-        stream.feed_eof()
-        replies = ReplyReader(stream)
-        if limit is not None:
-            replies.limit(limit)
-        return await replies.read()
-
-    return asyncio.run(run())
+    parser, replies = ReplyParser(), Replies(1, LIMIT)
+    parser.feed(raw)
+    if not parser.parse(replies):
+        raise PeerError(PeerFault.CLOSED, "incomplete")
+    return replies.values[0]
 
 
 pieces = st.sampled_from(
@@ -59,12 +52,6 @@ def test_the_limit_counts_all_values_together() -> None:
     assert caught.value.fault is PeerFault.OVERSIZE
 
 
-def test_a_limit_applies_before_the_first_batch() -> None:
-    with pytest.raises(PeerError) as caught:
-        read(b"$%d\r\n" % (GREETING_BYTES + 1), limit=None)
-    assert caught.value.fault is PeerFault.OVERSIZE
-
-
 def test_an_array_with_too_many_empty_values_is_refused() -> None:
     with pytest.raises(PeerError) as caught:
         read(b"*%d\r\n" % (ELEMENTS_MAX + 1))
@@ -85,3 +72,59 @@ def test_commands_are_arrays_of_strings_with_their_length_in_bytes() -> None:
     assert (
         said == b"*3\r\n$3\r\nSET\r\n$2\r\n\xc3\xa4\r\n$2\r\n\r\n\r\n*2\r\n$3\r\nGET\r\n$0\r\n\r\n"
     )
+
+
+keys = st.sampled_from(["a", "bb", "", "ä", b"\xff"])
+runs = st.tuples(st.lists(st.sampled_from(["0", b"\xff"]), max_size=2), keys, st.integers(1, 300))
+
+
+@given(st.lists(runs, max_size=3))
+def test_many_commands_are_encoded_like_single_ones(runs) -> None:
+    commands = [("GET", key * (at % 3), *rest) for rest, key, count in runs for at in range(count)]
+    assert encode(commands) == b"".join(encode([command]) for command in commands)
+
+
+MESSAGE = b">3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$4\r\n:1\r\n\r\n"
+lengths = st.lists(st.tuples(st.integers(0, 4), st.integers(1, 30), st.booleans()), max_size=4)
+
+
+@given(lengths, st.integers(0, 200), st.integers(1, 300))
+def test_runs_of_values_keep_the_limits_and_messages_between_them_are_counted(
+    lengths, limit: int, piece: int
+) -> None:
+    raw, wanted, left = b"", [], limit
+    for length, count, has_message in lengths:
+        for value in [b"\r\n$3"[:length]] * count:
+            is_kept = length <= min(3, left)
+            wanted.append(value if is_kept else TooLong(length))
+            left -= length * is_kept
+            raw += encode_value(value)
+        raw += MESSAGE * has_message
+    raw += encode_value("tag")
+    parser, replies = ReplyParser(), Replies(len(wanted), limit, encode_value("tag"), 3)
+    ends = []
+    for at in range(0, len(raw), piece):
+        parser.feed(raw[at : at + piece])
+        ends.append(parser.parse(replies))
+    assert (replies.values, ends.index(True)) == (wanted, len(ends) - 1)
+    assert parser.messages == sum(has_message for *_, has_message in lengths)
+
+
+@pytest.mark.parametrize(
+    ("raw", "fault"),
+    [
+        (MESSAGE.replace(b"$4", b"$536870912"), PeerFault.OVERSIZE),
+        (MESSAGE.replace(b"$4", b"$3"), PeerFault.PROTOCOL),
+        (b">3\r\n" + b"x" * 2000, PeerFault.PROTOCOL),
+        (b">0\r\n" * 6, PeerFault.PROTOCOL),
+        (b">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n", PeerFault.PROTOCOL),
+        (b":1\r\n", PeerFault.PROTOCOL),
+        (b"-ERR max number of clients reached\r\n", PeerFault.REFUSED),
+    ],
+)
+def test_between_batches_only_small_messages_are_accepted(raw: bytes, fault: PeerFault) -> None:
+    parser = ReplyParser()
+    parser.feed(raw)
+    with pytest.raises(PeerError) as caught:
+        parser.parse(NO_REPLIES)
+    assert caught.value.fault is fault

@@ -1,13 +1,13 @@
 """A peer that is too old, a replica or a part of a cluster is named at the first connection."""
 
 import asyncio
+from contextlib import closing
 
 import pytest
 
 from sidecar.config.sections import PeerAddress
 from sidecar.sync import server_check
 from sidecar.sync.redis_client import Peer
-from sidecar.sync.redis_connector import Connector
 from tests.valkey import HOST
 
 # Redis 8 lists its modules in arrays that are nested more deeply than any other reply.
@@ -33,13 +33,14 @@ def hello(**fields):
 )
 async def test_an_unsupported_server_is_named(reply, says):
     async def talk(reader, writer):
-        await reader.readuntil(b"\r\n2\r\n")
-        writer.write(reply)
+        await reader.readuntil(b"tag\r\n")
+        writer.write(reply + b"$3\r\ntag\r\n")
         writer.close()
 
     async with await asyncio.start_server(talk, HOST, 0) as server:
         address = PeerAddress("p", HOST, server.sockets[0].getsockname()[1])
-        problem = await server_check.find_problem(Connector(address, 5000, lambda: 0.0))
+        with closing(Peer(address, 5000)) as peer:
+            problem = server_check.find_problem(await peer.hello(b"tag"))
     assert problem is None if says is None else says in problem
 
 

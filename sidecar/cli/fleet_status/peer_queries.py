@@ -8,8 +8,8 @@ import re
 
 from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.replies import BatchReply
 from sidecar.sync.redis_connector import Connector
-from sidecar.sync.resp import Reply
 
 TIMEOUT_MS = 1_000
 REPLY_MAX_BYTES = 64 * 1024
@@ -43,16 +43,14 @@ async def ask(
     *command: str,
     timeout_ms: int = TIMEOUT_MS,
     max_bytes: int = REPLY_MAX_BYTES,
-) -> Reply:
+) -> BatchReply:
     """Return the reply to one command, or None if the peer refuses it or does not answer."""
     # A connection of its own, because a denied command would delay the next batch of a `Peer`.
     try:
         async with asyncio.timeout(timeout_ms / 1000):
             connection = await Connector(address, timeout_ms, lambda: 0.0).open()
             try:
-                await connection.send([command])
-                connection.limit(max_bytes)
-                return await connection.reply()
+                return (await connection.ask([command], max_bytes))[0]
             finally:
                 connection.abort()
     except (PeerError, OSError):
