@@ -84,7 +84,7 @@ class PeerCheckpoints:
         logs: Folder of each log by the name of the log. Their order gives them their numbers.
         public: Public half of the key that signs the logs.
         domain: Trust domain of the fleet.
-        peers: Peers by ID, with connections of their own.
+        peers: Peers by ID. The follower uses the same connections.
         keys_on: Returns the keys of this pod on a peer.
         place_hold: Places a hold at the gate.
         log: Gets the reason.
