@@ -97,6 +97,10 @@ def check_publish(look: Look) -> None:
         look.seen.served.add(lease.epoch_sha256)
     look.seen.lease = lease
     look.seen.holds = look.snapshot.holds
+    epoch = look.snapshot.epoch
+    in_force = (epoch.sha256 if epoch else "", look.snapshot.orders.sha256)
+    if in_force != look.seen.in_force[0]:
+        look.seen.in_force = (in_force, look.true_ns)
 
 
 def i1_no_permit_without_a_lease(look: Look, permit: Permit) -> Lease:

@@ -46,7 +46,7 @@ class Look:
         """Whether the boot deadline of the current lease is safe in true time.
 
         It was reckoned with a wall clock within its bound, and has not stood still since. That may
-        have been in an earlier round than the one that granted the lease: when its beat was heard.
+        have been in the round that granted the lease, or in the earlier one that heard its beat.
         """
         lease = self.snapshot.lease
         if lease is None or self.scenario.freshness == "nonce":
@@ -54,7 +54,8 @@ class Look:
         sent = self.seen.offered.get(lease.beat.sha256)
         if sent is None:
             return False
-        return sent.right and self.clocks.stood_still_ns < sent.true_ns
+        is_right = sent.right and (self.seen.lease_sent or sent).right
+        return is_right and self.clocks.stood_still_ns < sent.true_ns
 
     @property
     def wall_deadline_sound(self) -> bool:

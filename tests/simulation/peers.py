@@ -90,6 +90,7 @@ class SimulatedPeer:
         lie: How it lies to readers now, or nothing.
         raided: Whether a thief has write access to it.
         restarts: How often all its connections have ended.
+        evicted_ns: True time at which it last evicted keys, -1 for never.
         troubled_ns: True time at which it last lost something or stopped lying, -1 for never.
         published: Told of each message on the channel.
         order_stored: Told of each value that is added to the hash of halts.
@@ -103,6 +104,7 @@ class SimulatedPeer:
         self.lie = ""
         self.raided = False
         self.restarts = 0
+        self.evicted_ns = -1
         self.troubled_ns = -1
         self.published: Callable[[PeerId], None] = lambda _: None
         self.order_stored: Callable[[PeerId, bytes], None] = lambda *_: None
@@ -152,11 +154,12 @@ class SimulatedPeer:
         self._expires_ns.pop(key, None)
         self._expires_ns[key] = self.world.now_ns + lifetime_ms * NS_PER_MS
         if len(self._expires_ns) > EXPIRING_MAX:
+            self.evicted_ns = self.world.now_ns
             self.drop(next(iter(self._expires_ns)))
 
     def evict(self) -> None:
         """Remove about half of the keys that have a lifetime, however recently they were used."""
-        self.troubled_ns = self.world.now_ns
+        self.troubled_ns = self.evicted_ns = self.world.now_ns
         for key in tuple(self._expires_ns):
             if self.world.rng.random() < 0.5:
                 self.drop(key)

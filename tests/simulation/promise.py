@@ -100,9 +100,23 @@ class Promise:
             and self._is_quorum(p for p in peers if self.rollout.delivers(sidecar, authority, p))
         )
 
+    def has_evicted(self, for_ns: int) -> bool:
+        """Return whether any peer has evicted keys lately."""
+        peers = self._network.peers.values()
+        return not all(self._is_past(peer.evicted_ns, for_ns) for peer in peers)
+
     def reaches(self, sidecar: Machine, peers: Iterable[PeerId], for_ns: int) -> bool:
-        """Return whether a sidecar has run and could read one of these peers for some time."""
-        reached = self._shared_peers(sidecar, sidecar, for_ns)
+        """Return whether a sidecar has run and could read one of these peers for some time.
+
+        It first asks for the number of orders and then for the orders. So each of the two replies
+        has to take at most half of the timeout.
+        """
+        slow_ns = self._network.slow_ns
+        reached = [
+            peer
+            for peer in self._shared_peers(sidecar, sidecar, for_ns)
+            if self._is_past(slow_ns.get((sidecar.name, peer), -1), for_ns)
+        ]
         return self._sound(sidecar, for_ns) and any(peer in reached for peer in peers)
 
     def _in_force(self, sidecar: Machine) -> bool:

@@ -62,6 +62,7 @@ class Seen:
         lease: What the latest snapshot carried.
         lease_sent: When the reads behind it were sent.
         best_seq: Highest epoch number behind a permit, restarts included.
+        in_force: Digests of the epoch and the orders of the latest snapshot, and since when.
         ticked: Both clocks at the last tick.
         stepped_ns: True time of the last tick that found the clocks apart, -1 for never.
     """
@@ -92,6 +93,7 @@ class Seen:
     lease: Lease | None = None
     lease_sent: Sent | None = None
     best_seq: int = 0
+    in_force: tuple[tuple[str, str], int] = (("", ""), 0)
     ticked: Now | None = None
     stepped_ns: int = -1
 

@@ -78,6 +78,7 @@ class Truth:
         by_sha: Digest -> any epoch with enough signatures, also a thief's.
         proofs: Bytes of a proof that an authority made -> digests of its beat and its report.
         reports: Digest of a report -> who made it when.
+        replaced_ns: Digest of a report -> true time at which its instance made the next one.
         first_reports: Instance -> digest and envelope of its first report.
         on_report: Takes the same for each report.
         nonce_of: Digest of a report -> the start of its nonce, which its entry repeats.
@@ -119,6 +120,8 @@ class Truth:
         self.halts = self.pinned = NO_HALTS
         self.proofs: dict[bytes, tuple[str, str]] = {}
         self.reports: dict[str, Made] = {}
+        self.replaced_ns: dict[str, int] = {}
+        self._latest_reports: dict[str, str] = {}
         self.first_reports: dict[str, tuple[str, bytes]] = {}
         self.on_report: Callable[[str, tuple[str, bytes]], None] = lambda *_: None
         self.nonce_of: dict[str, bytes] = {}
@@ -181,6 +184,9 @@ class Truth:
         sha256 = canonical.digest(payload)
         self.reports[sha256] = self.leaves[sha256] = made
         self.nonce_of[sha256] = nonce
+        if (before := self._latest_reports.get(made.instance)) is not None:
+            self.replaced_ns[before] = made.true_ns
+        self._latest_reports[made.instance] = sha256
         self.first_reports.setdefault(made.instance, (sha256, raw))
         self.on_report(made.instance, (sha256, raw))
 

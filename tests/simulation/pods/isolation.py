@@ -1,10 +1,15 @@
 """Check that each pod is seen, hears orders in time, and is not harmed by another one.
 
 F1  who lives for three beats is in the tree, or is named as surplus
-O1  an order on `w` peers is in force within poll + timeout
+F2  a row is never silent, and shows the epoch and the orders of its sidecar within a ttl
+F3  the report in a row is at most 30 s and a ttl old
+O1  an order on `w` peers is in force within poll + timeout, even if only one of them can be read
 P1  the account of a service permits nothing outside its own keys (`hostile.py`)
 P2  what a hostile pod writes does not change the row of another one in the fleet
 P3  nor does it cause a denial, through a missing lease or a hold (`promise.py`)
+
+F1 permits more time after a peer has evicted keys: the sidecar has to see first that beats lack its
+report, and then writes it again.
 
 P2 and P3 count a peer as disturbed while the hostile pod writes to it with the shared account. A
 hostile pod may take the places of new pods of its own service, and delay other new pods.
@@ -15,6 +20,7 @@ from collections.abc import Sequence
 
 from sidecar.core.follower.follower_config import JITTER
 from sidecar.core.instant import NS_PER_MS
+from sidecar.core.issuer.fleet import Member
 from sidecar.core.lease.lease import PPM
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import Order
@@ -28,6 +34,8 @@ from tests.simulation.truth import Truth
 from tests.simulation.world import World
 
 BEATS = 3
+REPORT_MS = 30_000  # from one report to the next, at most, by design
+LACK_SEEN_MS = 3_500  # a sidecar that needs no proofs reads them only this often
 CROWDED_BEATS_MAX = 24  # for which a hostile pod may keep a new pod of another service out
 
 
@@ -50,6 +58,7 @@ class Isolation:
         self._promise = promise
         self._sidecars = sidecars
         self._hostile = hostile
+        self._repeat_ns = (LACK_SEEN_MS + scenario.ttl_ms) * NS_PER_MS
         self._holders: dict[bytes, set[PeerId]] = {}  # an order -> the peers that have taken it
         self._covered: dict[tuple[str, str], int] = {}  # authority and sidecar -> true time
         self._crowded: Counter[tuple[str, str]] = Counter()  # the same -> beats as surplus
@@ -68,7 +77,7 @@ class Isolation:
                 self.p2_a_pod_keeps_its_place(authority, sidecar)
             elif sidecar.instance in covered:
                 self._covered[pair], self._crowded[pair] = self._world.now_ns, 0
-                self.p2_a_row_shows_its_own_pod(authority, sidecar)
+                self._check_row(authority, sidecar)
             elif sidecar.instance not in halted:
                 self.f1_who_lives_is_seen(authority, sidecar)
 
@@ -79,6 +88,8 @@ class Isolation:
         if len(authority.signed_ns) <= BEATS:
             return
         lived_ns = self._world.now_ns - authority.signed_ns[-BEATS - 1]
+        if self._promise.has_evicted(lived_ns + self._repeat_ns):
+            return
         if self._promise.is_heard(sidecar, authority, lived_ns):
             violated("F1", f"{authority.name} neither covers nor names {sidecar.name}")
 
@@ -96,23 +107,43 @@ class Isolation:
         if self._crowded[pair] > CROWDED_BEATS_MAX and not self._hostile.may_crowd_out:
             violated("P2", f"{authority.name} leaves {sidecar.name} out for another service")
 
-    def p2_a_row_shows_its_own_pod(
-        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar
-    ) -> None:
-        """P2: the row of a sidecar holds a report that it made within the last ttl."""
-        if not self._scenario.hostile_every_ms:
-            return
+    def _check_row(self, authority: SimulatedAuthority, sidecar: SimulatedSidecar) -> None:
         if not self._promise.is_heard(sidecar, authority, self._promise.long_ns):
             return
         row = next(member for member in authority.covered if member.name == sidecar.instance)
-        made = self._truth.reports.get(row.report.sha256)
+        has_lost = self._promise.has_evicted(self._repeat_ns)
+        if self._scenario.hostile_every_ms:
+            self.p2_a_row_shows_its_own_pod(authority.name, sidecar, row, has_lost=has_lost)
+        elif not has_lost:
+            self.f2_a_row_is_current(authority, sidecar, row)
+            if (age_ms := self._age_ms(row)) > REPORT_MS + self._scenario.ttl_ms:
+                violated("F3", f"the report of {sidecar.name} is {age_ms:.0f} ms old")
+
+    def f2_a_row_is_current(
+        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar, row: Member
+    ) -> None:
+        """F2: the row of a running sidecar is not silent, and lacks no change that is a ttl old."""
+        ttl_ms, said = self._scenario.ttl_ms, row.report.body
+        if row.silent_ms(authority.clocks.now().boot) > ttl_ms:
+            violated("F2", f"{authority.name} takes {sidecar.name} for silent")
+        (epoch, orders), since_ns = sidecar.seen.in_force
+        is_shown = said.halts.sha256 == orders and epoch in ("", said.epoch and said.epoch.sha256)
+        if not is_shown and self._world.now_ns - since_ns > ttl_ms * NS_PER_MS:
+            violated("F2", f"{authority.name} shows an earlier epoch or orders of {sidecar.name}")
+
+    def p2_a_row_shows_its_own_pod(
+        self, name: str, sidecar: SimulatedSidecar, row: Member, *, has_lost: bool
+    ) -> None:
+        """P2: the row of a sidecar holds a report that was its newest one within the last ttl."""
+        made, now_ns = self._truth.reports.get(row.report.sha256), self._world.now_ns
         if made is None or made.instance != sidecar.instance:
-            violated("P2", f"{authority.name} shows a report that {sidecar.name} did not make")
-        age_ms = (self._world.now_ns - made.true_ns) / NS_PER_MS
-        if age_ms > self._scenario.ttl_ms:
-            violated(
-                "P2", f"{authority.name} shows a report of {sidecar.name} of {age_ms:.0f} ms ago"
-            )
+            violated("P2", f"{name} shows a report that {sidecar.name} did not make")
+        outdated_ms = (now_ns - self._truth.replaced_ns.get(row.report.sha256, now_ns)) / NS_PER_MS
+        if outdated_ms > self._scenario.ttl_ms and not has_lost:
+            violated("P2", f"{name} shows what {sidecar.name} replaced {outdated_ms:.0f} ms ago")
+
+    def _age_ms(self, row: Member) -> float:
+        return (self._world.now_ns - self._truth.reports[row.report.sha256].true_ns) / NS_PER_MS
 
     def order_stored(self, peer: PeerId, raw: bytes) -> None:
         """Plan the check of an order, when the last of `w` peers takes it."""
