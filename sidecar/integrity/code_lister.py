@@ -35,9 +35,9 @@ class CodeLister:
                 self._start_watch(now)
         elif tree.sha256 is not None and now - self._listed_at < self._period_ns:
             return
-        stamps, folders, self._listed_at = tree.stamps, tree.folders, now
+        folders, self._listed_at = tree.folders, now
         tree.refresh()
-        if tree.sha256 is None or tree.stamps is not stamps or tree.folders != folders:
+        if tree.sha256 is None or tree.folders != folders:  # a file or a folder has no watch yet
             self.close()
 
     def close(self) -> None:

@@ -50,8 +50,7 @@ class MeasuredTree:
         files: The file or folder.
 
     Attributes:
-        stamps: Relative path -> stamp, when the files were last listed. The object stays the same
-            while the stamps do.
+        stamps: Relative path -> stamp, when the files were last listed.
         folders: Relative paths of the subfolders, when the files were last listed.
         total_bytes: Size of all files.
         known_bytes: Size of the files with a known digest.
