@@ -33,6 +33,15 @@ DOMAIN = "bench"
 START_S = 60
 POLL_S = 0.001
 PERMITTED = 200
+# The policy of the demo also records each beat, which an ordinary sidecar does not do.
+POLICY = f"""\
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicy
+metadata: {{name: bench}}
+spec:
+  rules:
+    - {{name: chat, action: permit, methods: [POST], paths: [{request.PATH}]}}
+"""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,6 +142,7 @@ def deployed(setup: Setup = Setup()) -> Iterator[Deployment]:
         fleet = Deployment(Path(scratch), setup)
         try:
             fleet.prepare(keys=("beat",))
+            (fleet.folder / "policy.yaml").write_text(POLICY)
             fleet.start()
             fleet.wait_for_beat()
             yield fleet

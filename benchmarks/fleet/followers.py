@@ -12,7 +12,7 @@ from benchmarks.fleet.meter import Used
 
 TIMED_STARTS = 7
 STARTED_AT_ONCE = 2
-SETTLE_S = 2.0
+SETTLE_S = 3.0
 
 
 def timed_starts(fleet: Deployment, count: int) -> dict[str, float]:
@@ -59,7 +59,7 @@ def idle(
     used = meter.since(before)
     figures = {}
     for name, pids in groups.items():
-        figures |= _means(name, [used[pid] for pid in pids])
+        figures |= means(name, [used[pid] for pid in pids])
     for name in others:
         ratio = figures["sidecar: CPU, ms per s"] / figures[f"{name}: CPU, ms per s"]
         figures[f"sidecar: CPU against {name}"] = ratio
@@ -73,7 +73,8 @@ def _changes(fleet: Deployment) -> int:
     return sum(len(states) - 1 - states.index("running") for states in logs)
 
 
-def _means(name: str, used: Sequence[Used]) -> dict[str, float]:
+def means(name: str, used: Sequence[Used]) -> dict[str, float]:
+    """Return the mean cost of some processes, as figures that begin with `name`."""
     seconds = sum(one.seconds for one in used)
     return {
         f"{name}: CPU, ms per s": sum(one.cpu_ms for one in used) / seconds,

@@ -2,6 +2,9 @@
 
 The end is the time in the sidecar's own log line, which it writes after the gate has closed. Each
 halt is cleared, and every gate is open again, before the next one is sent.
+
+Peers keep all orders, and a sidecar reads all of them when their number changes. So the usual halts
+are sent in short series, each to a new fleet, and a long history is a condition of its own.
 """
 
 import contextlib
@@ -11,21 +14,25 @@ import os
 import random
 import statistics
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 
 import click
 
-from benchmarks.fleet.deployment import START_S, Deployment
+from benchmarks.fleet.deployment import DOMAIN, START_S, Deployment
 from benchmarks.fleet.traffic import Line
 from sidecar import clock, signer
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.cli.local_fleet import processes
 from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.core.objects.halt import Order
+from sidecar.core.peers import redis_keys
 from sidecar.sync import resp
 
 USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
+LONG_HISTORY = "halt after many orders"
+SERIES = 20  # usual halts for one fleet
+HISTORY_HALTS = 100  # cleared halts in a long history
 OTHER_HALTS = 10  # For this many usual halts, one is sent under each of the other conditions.
 POLL_S = 0.06  # Reading the logs must take little CPU time from the sidecars.
 PAUSE_S = (0.05, 0.3)  # before each halt, so that it meets the sidecars in any part of a round
@@ -85,24 +92,45 @@ class _Operator:
             line.send(batch)
 
 
-def measure(fleet: Deployment, count: int) -> dict[str, float]:
-    """Send `count` halts, and a tenth as many under each of two bad conditions."""
-    gates = [_Gate(sidecar) for sidecar in fleet.sidecars]
-    others = math.ceil(count / OTHER_HALTS)
-    figures: dict[str, float] = {"halt: sidecars": len(gates)}
+def usual(fleet: Deployment, count: int) -> list[float]:
+    """Send halts while everything works, and return the time of each in ms."""
     with contextlib.closing(_Operator(fleet)) as operator:
-        for condition, number in ((USUAL, count), (NO_HINTS, others), (SILENT_PEER, others)):
-            silent = fleet.peers[-1:] if condition == SILENT_PEER else []
-            with processes.paused(*silent):
-                times_ms = [_halt(fleet, operator, gates, condition) for _ in range(number)]
-            click.echo(f"  {condition}, ms: {' '.join(f'{ms:.0f}' for ms in times_ms)}", err=True)
-            figures |= {
-                f"{condition}: number": number,
-                f"{condition}: p50, ms": statistics.median(times_ms),
-                f"{condition}: p99, ms": sorted(times_ms)[math.ceil(number * 0.99) - 1],
-                f"{condition}: max, ms": max(times_ms),
-            }
+        return _series(fleet, operator, USUAL, count)
+
+
+def under_bad_conditions(fleet: Deployment, count: int) -> dict[str, list[float]]:
+    """Send `count` halts under each condition, and return their times in ms."""
+    with contextlib.closing(_Operator(fleet)) as operator:
+        times_ms = {NO_HINTS: _series(fleet, operator, NO_HINTS, count)}
+        with processes.paused(fleet.peers[-1]):
+            times_ms[SILENT_PEER] = _series(fleet, operator, SILENT_PEER, count)
+        stored = fleet.peers[0].client.hlen(redis_keys.halts_key(DOMAIN))
+        for _ in range(HISTORY_HALTS - stored // 2):
+            halt = operator.sign()
+            operator.publish(operator.sign(clears=halt), has_hint=False)
+            operator.publish(halt, has_hint=False)
+        _series(fleet, operator, "halt to catch up", 1)  # The sidecars verify the history first.
+        times_ms[LONG_HISTORY] = _series(fleet, operator, LONG_HISTORY, count)
+    return times_ms
+
+
+def percentiles(times_ms: Mapping[str, Sequence[float]]) -> dict[str, float]:
+    """Return the figures for the times of each condition."""
+    figures: dict[str, float] = {}
+    for condition, times in times_ms.items():
+        figures |= {
+            f"{condition}: number": len(times),
+            f"{condition}: p50, ms": statistics.median(times),
+            f"{condition}: p99, ms": sorted(times)[math.ceil(len(times) * 0.99) - 1],
+        }
     return figures
+
+
+def _series(fleet: Deployment, operator: _Operator, condition: str, count: int) -> list[float]:
+    gates = [_Gate(sidecar) for sidecar in fleet.sidecars]
+    times_ms = [_halt(fleet, operator, gates, condition) for _ in range(count)]
+    click.echo(f"  {condition}, ms: {' '.join(f'{ms:.0f}' for ms in times_ms)}", err=True)
+    return times_ms
 
 
 def _halt(fleet: Deployment, operator: _Operator, gates: Sequence[_Gate], condition: str) -> float:

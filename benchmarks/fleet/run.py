@@ -1,19 +1,22 @@
 """Run the chosen parts of the benchmark, and find the figures that show a failure."""
 
 import contextlib
-from collections.abc import Callable, Mapping
+import math
+import time
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 import click
 from redis.exceptions import RedisError
 
-from benchmarks.fleet import followers, halts, large, references, together
-from benchmarks.fleet.deployment import Setup, deployed
+from benchmarks.fleet import followers, halts, large, meter, references, together
+from benchmarks.fleet.deployment import Deployment, Setup, deployed
 from benchmarks.fleet.replay import replaying
 from benchmarks.progress import Progress
 from sidecar.cli.output.console import CliError
 
 HALTED = 50  # sidecars that get the halts, if so many run
+LONG = "first sidecars"
 PER_POD = ("CPU, ms per s", "memory, MiB", "payload, KB per s")
 # A figure with one of these endings has to be 0.
 FAULTS = (
@@ -30,7 +33,7 @@ class Plan:
     """What to measure. The attributes are the options of the command; the default is everything."""
 
     followers: tuple[int, ...] = (20, 50, 150)
-    halts: int = 100
+    halts: int = 60
     replayed: tuple[int, ...] = (1000, 2000, 5000, 10_000, 20_000)
     together: int = 2000
     beyond_limit: bool = True
@@ -79,18 +82,45 @@ class Run:
                 references.running(self.figures) if plan.compare else contextlib.nullcontext({})
             )
             with compared as others:
-                for size in plan.followers:
-                    planned_s = (size - len(fleet.sidecars)) * _SIDECAR_S + plan.seconds
-                    self._progress.step(f"{size} sidecars", planned_s)
-                    self._add(f"{size} sidecars", followers.idle(fleet, size, plan.seconds, others))
-            for name in PER_POD:
-                values = (self.figures[f"{n} sidecars: sidecar: {name}"] for n in plan.followers)
-                self.figures[f"idle sidecar: {name}"] = max(values)
-            if plan.halts:
-                self._progress.step("halts", plan.halts * _HALT_S)
-                while len(fleet.sidecars) > HALTED:
-                    fleet.sidecars.pop().end()
-                self.figures |= halts.measure(fleet, plan.halts)
+                self._idle(fleet, others)
+            while len(fleet.sidecars) > HALTED:
+                fleet.sidecars.pop().end()
+            size, times_ms = len(fleet.sidecars), self._halts(fleet, 0)
+        while len(times_ms[halts.USUAL]) < plan.halts:
+            self._progress.step("a new fleet for halts", _FLEET_S + size * _SIDECAR_S)
+            with deployed(self._setup) as fleet:
+                followers.grow(fleet, size)
+                time.sleep(followers.SETTLE_S)
+                times_ms[halts.USUAL] += self._halts(fleet, len(times_ms[halts.USUAL]))[halts.USUAL]
+        if plan.halts:
+            self.figures |= {"halt: sidecars": size, **halts.percentiles(times_ms)}
+
+    def _idle(self, fleet: Deployment, others: Mapping[str, Sequence[int]]) -> None:
+        plan, first = self._plan, {}
+        for size in plan.followers:
+            planned_s = (size - len(fleet.sidecars)) * _SIDECAR_S + plan.seconds
+            self._progress.step(f"{size} sidecars", planned_s)
+            self._add(f"{size} sidecars", followers.idle(fleet, size, plan.seconds, others))
+            first = first or meter.read([sidecar.pid for sidecar in fleet.sidecars])
+        groups = [f"{size} sidecars: sidecar" for size in plan.followers]
+        # Some work is done only once a minute. The first sidecars have run long enough to show it.
+        if len(groups) > 1:
+            used = list(meter.since(first).values())
+            self.figures |= {**followers.means(LONG, used), f"{LONG}: time, s": used[0].seconds}
+            groups.append(LONG)
+        for name in PER_POD:
+            highest = max(self.figures[f"{group}: {name}"] for group in groups)
+            self.figures[f"idle sidecar: {name}"] = highest
+
+    def _halts(self, fleet: Deployment, sent: int) -> dict[str, list[float]]:
+        """Send the next series of usual halts; after the first one, also all other halts."""
+        count = min(halts.SERIES, self._plan.halts - sent)
+        if not count:
+            return {halts.USUAL: []}
+        others = 0 if sent else math.ceil(self._plan.halts / halts.OTHER_HALTS)
+        self._progress.step("halts", (count + 3 * others) * _HALT_S)
+        times_ms = {halts.USUAL: halts.usual(fleet, count)}
+        return times_ms | (halts.under_bad_conditions(fleet, others) if others else {})
 
     def _together(self) -> None:
         count = self._plan.together
@@ -120,7 +150,9 @@ class Run:
 
     def _planned_s(self) -> float:
         plan = self._plan
-        real_s = _FLEET_S * (1 + plan.compare) + plan.halts * _HALT_S
+        real_s = _FLEET_S * (1 + plan.compare) + plan.halts * 1.3 * _HALT_S
+        halted = min(HALTED, max(plan.followers, default=0))
+        real_s += max(0, plan.halts - 1) // halts.SERIES * (_FLEET_S + halted * _SIDECAR_S)
         real_s += max(plan.followers, default=0) * _SIDECAR_S + len(plan.followers) * plan.seconds
         replay_s = _FLEET_S + _RECORDING_S + sum(map(self._size_s, plan.replayed))
         return (

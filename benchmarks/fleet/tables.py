@@ -3,8 +3,9 @@
 from collections.abc import Mapping, Sequence
 
 from benchmarks import tables
-from benchmarks.fleet.halts import NO_HINTS, SILENT_PEER, USUAL
+from benchmarks.fleet.halts import HISTORY_HALTS, LONG_HISTORY, NO_HINTS, SILENT_PEER, USUAL
 from benchmarks.fleet.references import ENVOY, FIRST_RELEASE
+from benchmarks.fleet.run import LONG
 from benchmarks.tables import Document
 
 Figures = Mapping[str, float]
@@ -27,14 +28,12 @@ _REPLAYED = tuple(
         "peer: payload per round, KB", "peer: memory, MiB",
     )
 )  # fmt: skip
-_HALTS = (
-    ("number of halts", "number"), ("p50, ms", "p50, ms"), ("p99, ms", "p99, ms"),
-    ("longest, ms", "max, ms"),
-)  # fmt: skip
+_HALTS = (("number of halts", "number"), ("p50, ms", "p50, ms"), ("p99, ms", "p99, ms"))
 _CONDITIONS = {
     USUAL: "all peers work",
     NO_HINTS: "no hints arrive",
     SILENT_PEER: "one peer does not answer",
+    LONG_HISTORY: f"after {HISTORY_HALTS} cleared halts",
 }
 
 
@@ -43,6 +42,12 @@ def real(document: Document) -> str:
     (figures,) = document["rounds"]
     rows = {f"{size} sidecars": f"{size:,}" for size in document["options"]["followers"]}
     parts = [tables.source(document), _table("sidecars", rows, _REAL, figures)]
+    if seconds := figures.get(f"{LONG}: time, s"):
+        parts.append(
+            f"Each row covers {document['options']['seconds']:g} s. Over {seconds:.0f} s, which "
+            "include the work that a sidecar does only once a minute, the first sidecars needed "
+            f"{_cell(figures[f'{LONG}: CPU, ms per s'])} ms/s each."
+        )
     if own := figures.get("start to first permit, ms"):
         text = f"A sidecar permitted its first request {own:,.0f} ms after its start"
         if first := figures.get(f"{FIRST_RELEASE}: start to first permit, ms"):

@@ -69,6 +69,7 @@ def test_every_part_of_the_fleet_benchmark_measures_a_small_fleet(
 ) -> None:
     monkeypatch.setattr(recording, "STEADY_ROUNDS", 2)
     monkeypatch.setattr(halts, "PAUSE_S", (0, 0))
+    monkeypatch.setattr(halts, "HISTORY_HALTS", 5)
     with deployed() as fleet, replaying(fleet) as replay:
         found = together.measure(fleet, replay, 10)
         assert found["together: all in the tree, s"] >= found["together: last pod connected, s"] > 0
@@ -83,7 +84,8 @@ def test_every_part_of_the_fleet_benchmark_measures_a_small_fleet(
         assert idle["sidecar: payload, KB per s"] > 0
         assert idle["sidecar: CPU, ms per s"] > 0
         assert faults(found) + faults(replayed) + faults(idle) == []
-        assert halts.measure(fleet, 1)["halt without hints: p99, ms"] > 0
+        times_ms = {halts.USUAL: halts.usual(fleet, 1), **halts.under_bad_conditions(fleet, 1)}
+        assert all(value > 0 for value in halts.percentiles(times_ms).values())
 
 
 def test_audit_checks_and_proves_what_it_wrote(tmp_path: Path) -> None:
