@@ -3,7 +3,10 @@
 Rules:
 
 * Each row comes from a report that the instance signed. Unsigned data is not shown.
-* A report counts only while it is recent. Then its sidecar is `silent`, whatever the report says.
+* A report counts only while new reports or nonce entries show that its sidecar is alive. Then the
+  sidecar is `silent`, whatever the report says.
+* A pod that writes its own keys may keep one report for 30 s, so the date of its report does not
+  say whether it is alive. The remaining lifetime of its nonce entry says when it last wrote.
 * Peers are read in the same way as by the authority. Nothing is written.
 * Whatever was not read is named in `failures` or `gaps`, so that no part passes for the whole.
 """
@@ -19,10 +22,12 @@ from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.peer_failures import CANNOT_LIST
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.snapshot import State
+from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import PeerFailed
-from sidecar.core.instant import Now, boot_after
+from sidecar.core.instant import NS_PER_MS, BootNs, Now, boot_after
 from sidecar.core.issuer.events import AskPeer, PeerAnswered
-from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Fleet, Member
+from sidecar.core.issuer.fleet import HASH_INSTANCES_MAX, INSTANCES_MAX, KEEP_MIN_MS, Fleet, Member
+from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.issuer.reading import fleet_reader
 from sidecar.core.issuer.reading.pod_reads import POSTPONED_READS
 from sidecar.core.lease.quorum import PeerId
@@ -30,6 +35,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
+from sidecar.core.peers.pod_keys import NONCE_LIFETIME_MS, REPORT_INTERVAL_MAX_MS
 from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
@@ -40,6 +46,8 @@ READ_MS = 10_000  # after this time, a read sends no further batch
 SLOW_PEER_S = 0.3  # how long a read with a quorum waits at least for the other peers
 VERIFIED_MAX = INSTANCES_MAX + 512  # for each peer, so that the first read finds a surplus too
 BATCH_COMMANDS = 256  # a peer drops a client whose unread replies exceed 16 MB
+BATCH_AGES = 2048
+AGE_BYTES = 512  # of a reply to PTTL, which may be a refusal
 SERVICES_NAMED = 5
 WRONG_ACCOUNT = f"{PeerFault.DENIED.value}: {CANNOT_LIST}"
 
@@ -60,6 +68,8 @@ class FleetReader:
     Attributes:
         fleet: The instances that report.
         failures: Peer -> why the last read of it has failed.
+        written_at: Key of a pod -> when it had last written its nonce entry at the time at which
+            `read` found it. Missing if no peer tells.
     """
 
     def __init__(
@@ -68,6 +78,8 @@ class FleetReader:
     ) -> None:  # fmt: skip
         self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, VERIFIED_MAX * len(peers))
         self.failures: dict[str, str] = {}
+        self.written_at: dict[KeyId, BootNs] = {}
+        self._dated: set[KeyId] = set()
         self.core = fleet_reader.FleetReader(
             domain, self.fleet, time_ms, frozenset(services), only_reports=True
         )
@@ -91,9 +103,12 @@ class FleetReader:
     def gaps(self) -> list[str]:
         """Why the last read may have missed instances although peers have answered."""
         surplus = sorted(self.surplus.items(), key=lambda pair: -len(pair[1]))
+        limit = f"{self.fleet.instances_max:,} for a fleet"
+        if HASH_INSTANCES_MAX <= len(self.fleet.names_in_hash) < self.fleet.instances_max:
+            limit = f"{HASH_INSTANCES_MAX:,} with the shared account"
         gaps = [
-            f"service {service} has instances beyond the limit of {self.fleet.instances_max:,} for "
-            f"a fleet, such as {names[0]}; {len(names):,} or more are left out"
+            f"service {service} has instances beyond the limit of {limit}, such as {names[0]}; "
+            f"{len(names):,} or more are left out"
             for service, names in surplus[:SERVICES_NAMED]
         ]
         if more := surplus[SERVICES_NAMED:]:
@@ -107,7 +122,45 @@ class FleetReader:
     async def read(self, now: Now, *, only_known: bool = False) -> list[Member]:
         """Read all peers once. Return the instances that reported recently, by name."""
         await self.fetch(now, only_known=only_known)
-        return self.verify(now)
+        members = self.verify(now)
+        new = [
+            one.key_id for one in members if _has_one_entry(one) and one.key_id not in self._dated
+        ]
+        if new:
+            self._dated.update(new)
+            working = (peer for peer in self._peers if peer.id not in self.failures)
+            await asyncio.gather(*(self._read_entry_ages(peer, new, now) for peer in working))
+        return members
+
+    async def _read_entry_ages(self, peer: PeerLike, key_ids: Sequence[KeyId], now: Now) -> None:
+        names = {one: self.core.keys_of(one).get(PeerId(peer.id)) for one in key_ids}
+        known = [(key_id, keys.nonce) for key_id, keys in names.items() if keys is not None]
+        for start in range(0, len(known), BATCH_AGES):
+            part = known[start : start + BATCH_AGES]
+            try:
+                replies = await peer.run(
+                    [("PTTL", key) for _, key in part], AGE_BYTES * len(part), fresh_bytes(16)
+                )
+            except PeerError:
+                return
+            if isinstance(replies[0], Refusal):
+                return
+            for (key_id, _), left_ms in zip(part, replies, strict=True):
+                if isinstance(left_ms, int) and 0 <= left_ms <= NONCE_LIFETIME_MS:
+                    at = boot_after(now.boot, left_ms - NONCE_LIFETIME_MS)
+                    self.written_at[key_id] = max(at, self.written_at.get(key_id, at))
+
+    def has_ended(self, member: Member, now: Now) -> bool:
+        """Return whether a pod has written nothing for long, although its report is on the peers.
+
+        An authority removes such a report from the hash, but those of pods stay until they expire.
+        """
+        if not member.has_account or member.life.changed_at != NEVER:
+            return False
+        if not member.life.entry:
+            return now.wall - member.report.body.sent_at >= NONCE_LIFETIME_MS
+        written_at = self.written_at.get(member.key_id, now.boot)
+        return now.boot - written_at >= KEEP_MIN_MS * NS_PER_MS
 
     async def fetch(self, now: Now, quorum: int | None = None, *, only_known: bool = False) -> None:
         """Get the reports, and verify nothing yet.
@@ -174,6 +227,10 @@ class FleetReader:
             await check_no_pods(peer, self._domain, self._issuers)
 
 
+def _has_one_entry(member: Member) -> bool:
+    return bool(member.life.entry) and member.life.changed_at == NEVER
+
+
 async def _run_in_parts(peer: PeerLike, ask: AskPeer) -> list[BatchReply]:
     replies: list[BatchReply] = []
     for start in range(0, len(ask.commands), BATCH_COMMANDS):
@@ -195,14 +252,21 @@ async def check_no_pods(peer: PeerLike, domain: str, issuers: Iterable[str]) -> 
 
 
 def silent_after_ms(body: ReportBody) -> int:
-    """Return the time without a new report after which a sidecar is silent."""
+    """Return the time without a new report or nonce entry after which a sidecar is silent."""
     named_ms = report_counters.decode(body.counters).silent_after_ms
     # Older releases name no time, but a sidecar reports several times during a lease.
     return max(report_counters.SILENT_MIN_MS, named_ms or body.lease_ms_left // 3)
 
 
+def estimate_report_age_ms(member: Member, now: Now) -> int:
+    """Return the age of a report. Its date counts as far as a sidecar can keep a report."""
+    watched_ms, dated_ms = member.age_ms(now.boot), now.wall - member.report.body.sent_at
+    kept_ms = REPORT_INTERVAL_MAX_MS if member.life.entry else 0
+    return max(watched_ms, min(dated_ms, watched_ms + kept_ms))
+
+
 def current_state(body: ReportBody, age_ms: int) -> tuple[str, tuple[str, ...]]:
-    """Return the state and the reason codes of a sidecar whose newest report has this age."""
+    """Return the state and the reason codes of a sidecar whose last sign of life has this age."""
     if age_ms > silent_after_ms(body):
         return SILENT, body.reasons
     if body.state == State.RUNNING.value and age_ms > body.lease_ms_left:
@@ -210,12 +274,15 @@ def current_state(body: ReportBody, age_ms: int) -> tuple[str, tuple[str, ...]]:
     return body.state, body.reasons
 
 
-def describe(member: Member, age_ms: int, state: str, reasons: Sequence[str]) -> Row:
+def describe(
+    member: Member, age_ms: int, report_age_ms: int, state: str, reasons: Sequence[str]
+) -> Row:
     """Return the row of one instance.
 
     Args:
         member: The instance with its newest report.
-        age_ms: Age of the report.
+        age_ms: Age of its last sign of life.
+        report_age_ms: Age of the report, and thereby of its figures.
         state: Its present state, from `current_state`.
         reasons: The reason codes for that state.
     """
@@ -232,6 +299,7 @@ def describe(member: Member, age_ms: int, state: str, reasons: Sequence[str]) ->
         "reasons": list(reasons),
         "faults": [] if state == SILENT else faults.name_faults(reasons, figures),
         "age_ms": age_ms,
+        "report_age_ms": report_age_ms,
         "lease_ms_left": report.lease_ms_left if state == report.state else 0,
         "build": report.build,
         "mirror": bool(report.counters.get("mirror")),
@@ -250,12 +318,11 @@ def rows(fleet: Fleet, covered: Container[str], now: Now) -> list[Row]:
     """
     found = []
     for member in fleet.members:
-        age_ms = member.age_ms(now.boot)
+        age_ms = member.silent_ms(now.boot)
         # The authority reads reports once for each beat, so a newer one may be on the peers.
         state, reasons = current_state(member.report.body, age_ms - fleet.delay_ms)
-        found.append(
-            {**describe(member, age_ms, state, reasons), "included": member.name in covered}
-        )
+        row = describe(member, age_ms, estimate_report_age_ms(member, now), state, reasons)
+        found.append({**row, "included": member.name in covered})
     return found
 
 

@@ -1,11 +1,12 @@
 """Find out which sidecars report now, without trusting their clocks or that of this machine.
 
 The report of a sidecar that has died stays on the peers, and its date can look recent. So a sidecar
-counts only after it has sent a new report while it is watched. The date decides only if the
-sidecar reports so rarely that a command or the console would have to wait for long.
+counts only after it has written a new report or nonce entry while it is watched. The time of its
+last write decides only if it writes so rarely that a command or the console would have to wait for
+long. For a pod with nonce entries, the date of the report is not that time.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -14,13 +15,16 @@ from sidecar.authority.fleet import SILENT, Row
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.report_counters import GateFigures
 from sidecar.core.decision.snapshot import State
-from sidecar.core.instant import Now
+from sidecar.core.envelope import KeyId
+from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.fleet import KEEP_MIN_MS, Member
+from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.objects.report import ReportBody
+from sidecar.core.peers.pod_keys import REPORT_INTERVAL_MAX_MS
 from sidecar.core.reason import Reason
 
-CONFIRM_MAX_MS = 3_000  # longest wait for the next report of a sidecar
-UNKNOWN = "unknown"  # the state of a sidecar between its first report and its second
+CONFIRM_MAX_MS = 3_000  # longest wait for the next sign of life of a sidecar
+UNKNOWN = "unknown"  # the state of a sidecar that has not yet written anything new
 
 
 @dataclass(frozen=True)  # no slots, because of the cached property
@@ -29,15 +33,17 @@ class Instance:
 
     Attributes:
         member: Its newest report.
-        age_ms: Age of that report.
+        age_ms: Age of its last sign of life: that report, or a nonce entry after it.
         state: The state of its gate, `silent` or `unknown`.
         reasons: The reason codes for that state.
+        report_age_ms: Age of the report, and thereby of its figures.
     """
 
     member: Member
     age_ms: int
     state: str
     reasons: tuple[str, ...]
+    report_age_ms: int = 0
 
     @property
     def name(self) -> str:
@@ -53,6 +59,11 @@ class Instance:
     def figures(self) -> GateFigures:
         """The figures in its newest report."""
         return report_counters.decode(self.body.counters)
+
+    @property
+    def unchanged_ms(self) -> int:
+        """For how long nonce entries have been seen that name its newest report."""
+        return max(0, self.member.life.named_at - self.member.seen_at) // NS_PER_MS
 
     @property
     def is_running(self) -> bool:
@@ -71,7 +82,8 @@ class Instance:
 
     def row(self) -> Row:
         """Return its row for JSON."""
-        return fleet.describe(self.member, self.age_ms, self.state, self.reasons)
+        report_age_ms = max(self.age_ms, self.report_age_ms)
+        return fleet.describe(self.member, self.age_ms, report_age_ms, self.state, self.reasons)
 
     def describe(self) -> str:
         """Return its name, state, epoch and reasons, and the parts at fault, for one line."""
@@ -99,21 +111,31 @@ class FleetWatch:
 
     @property
     def is_settled(self) -> bool:
-        """Whether each sidecar has either sent a new report or is silent."""
+        """Whether each sidecar has either written something new or is silent."""
         return all(instance.state != UNKNOWN for instance in self.instances)
 
-    def update(self, members: Iterable[Member], now: Now) -> list[Instance]:
-        """Add the result of a read that began at `now`, and return the instances."""
+    def update(
+        self, members: Iterable[Member], now: Now, written_at: Mapping[KeyId, BootNs] | None = None
+    ) -> list[Instance]:
+        """Add the result of a read that began at `now`, and return the instances.
+
+        `written_at` says when pods had last written their nonce entries, as far as it is known.
+        """
+        written_at = written_at or {}
         for member in members:
             before = self._members.get(member.key_id)
-            if before is not None and before.report.sha256 != member.report.sha256:
+            has_new_report = before is not None and before.report.sha256 != member.report.sha256
+            if has_new_report or member.life.changed_at != NEVER:
                 self._confirmed.add(member.key_id)
             self._members[member.key_id] = member
         self.instances = [
-            judge(member, now, is_confirmed=member.key_id in self._confirmed)
+            judge(
+                member, now, is_confirmed=member.key_id in self._confirmed,
+                written_at=written_at.get(member.key_id),
+            )
             for member in sorted(self._members.values(), key=lambda member: member.name)
             if not self._services or member.report.body.service in self._services
-        ]
+        ]  # fmt: skip
         return self.instances
 
     def confirm(self, key_ids: Iterable[str]) -> None:
@@ -126,10 +148,28 @@ class FleetWatch:
         self._confirmed.discard(key_id)
 
 
-def judge(member: Member, now: Now, *, is_confirmed: bool) -> Instance:
-    """Return the state of a sidecar; `is_confirmed` if its report came while it was watched."""
-    body, watched_ms = member.report.body, member.age_ms(now.boot)
-    age_ms = watched_ms if is_confirmed else max(watched_ms, now.wall - body.sent_at)
-    if not is_confirmed and watched_ms <= fleet.silent_after_ms(body) <= CONFIRM_MAX_MS:
-        return Instance(member, age_ms, UNKNOWN, body.reasons)
-    return Instance(member, age_ms, *fleet.current_state(body, age_ms))
+def judge(
+    member: Member, now: Now, *, is_confirmed: bool, written_at: BootNs | None = None
+) -> Instance:
+    """Return the state of a sidecar.
+
+    Args:
+        member: The sidecar.
+        now: Both clocks.
+        is_confirmed: Whether it has written something new while it was watched.
+        written_at: When it had last written its nonce entry before that, if a peer has told.
+    """
+    body, watched_ms = member.report.body, member.silent_ms(now.boot)
+    age_ms, report_age_ms = watched_ms, fleet.estimate_report_age_ms(member, now)
+    if not is_confirmed:
+        silent_after_ms, dated_ms = fleet.silent_after_ms(body), now.wall - body.sent_at
+        is_awaited = silent_after_ms <= CONFIRM_MAX_MS
+        if written_at is not None:
+            dated_ms = (now.boot - written_at) // NS_PER_MS
+        elif member.life.entry:
+            dated_ms -= REPORT_INTERVAL_MAX_MS
+            is_awaited = silent_after_ms <= REPORT_INTERVAL_MAX_MS
+        age_ms = max(watched_ms, dated_ms)
+        if is_awaited and watched_ms <= silent_after_ms:
+            return Instance(member, age_ms, UNKNOWN, body.reasons, report_age_ms)
+    return Instance(member, age_ms, *fleet.current_state(body, age_ms), report_age_ms)

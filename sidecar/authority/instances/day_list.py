@@ -26,7 +26,7 @@ from sidecar.core.reason import ProtocolError, Reason
 PAYLOAD_TYPE = "application/vnd.epochgate.instances.v1+json"
 TYPE = "urn:epochgate:instances:v1"
 FOLDER = "instances"
-MAX_BYTES = 32 * 1024 * 1024  # more than the limits in `tracker.py` let a list grow to
+MAX_BYTES = 128 * 1024 * 1024  # more than the limits in `tracker.py` let a list grow to
 FILE_MAX_BYTES = MAX_BYTES * envelope.OVERHEAD
 DAY_MS = 86_400_000
 WRITE_PERIOD_MS = 3_000

@@ -25,8 +25,9 @@ from sidecar.authority.instances.tracker import DayTracker
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.clock import Clock
 from sidecar.core.envelope import KeyId, PublicKey
+from sidecar.core.instant import Now
 from sidecar.core.issuer.events import Condition
-from sidecar.core.issuer.fleet import Fleet
+from sidecar.core.issuer.fleet import Fleet, Member
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.pod_keys import PodKeys
@@ -92,6 +93,7 @@ class InstanceKeeper:
         self._opened: tuple[str, Previous | None] = "", None  # a day, and the list before it
         self._since_ms = self._until_ms = int(clock().wall)  # the covered time that is growing
         self._is_reading = False
+        self._present: dict[str, Member] = {}  # the instances of the last look
         self._file_bytes = 0
 
     async def run(self) -> None:
@@ -115,6 +117,7 @@ class InstanceKeeper:
                 for member in fleet.members:
                     if member.name in watches:
                         watches[member.name].pods |= reader.core.keys_of(member.key_id)
+                        self._note_last_entry(member, self._clock())
                 for watch in watches.values():
                     watch.is_urgent = True
                 await self.read_checkpoints()
@@ -139,10 +142,10 @@ class InstanceKeeper:
         until_ms = read.until_ms if read is not None and self._is_reading else self._until_ms
         if abs(until_ms - self._until_ms) > fleet.keep_ms // 2:
             self._since_ms = self._until_ms = until_ms
-        present = set()
+        before, present = self._present, {member.name: member for member in fleet.members}
+        self._present = present
         for member in fleet.members:
             body, watch = member.report.body, watches.get(member.name)
-            present.add(member.name)
             if watch is not None and watch.body is body:
                 continue
             seen_ms = now.wall - member.age_ms(now.boot)
@@ -152,7 +155,9 @@ class InstanceKeeper:
                 watch = watches.setdefault(member.name, Watch(body, seen_ms))
                 watch.body, watch.seen_ms, watch.is_gone = body, seen_ms, False
                 watch.pods |= self._driver.pod_keys(member.key_id)
-        for name in watches.keys() - present:
+        for name in watches.keys() - present.keys():
+            if name in before:
+                self._note_last_entry(before[name], now)
             watches[name].is_urgent |= not watches[name].is_gone
             watches[name].is_gone = True
         self._tracker.leave_out(fleet.take_refused(), now.wall)
@@ -163,6 +168,16 @@ class InstanceKeeper:
         self._driver.set_condition(
             Condition.INSTANCES_SURPLUS, detail if self._tracker.surplus else ""
         )
+
+    def _note_last_entry(self, member: Member, now: Now) -> None:
+        """List an instance up to its last nonce entry, which may be 30 s after its last report.
+
+        Readers take the listed checkpoints for current at that time. So this is done only just
+        before the checkpoints of the instance are read for the last time.
+        """
+        if member.alive_at > member.seen_at:
+            alive_ms = now.wall - member.silent_ms(now.boot)
+            self._tracker.add_report(member.report.body, alive_ms, alive_ms)
 
     async def read_checkpoints(self) -> None:
         """Add the checkpoints that are due, if the peers answer."""

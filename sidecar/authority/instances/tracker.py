@@ -28,7 +28,7 @@ from sidecar.core.issuer import fleet
 from sidecar.core.log import checkpoint, merkle
 from sidecar.core.objects.report import ReportBody
 
-INSTANCES_MAX = 3 * fleet.INSTANCES_MAX  # of one service: the largest fleet, replaced twice a day
+INSTANCES_MAX = 3 * fleet.INSTANCES_MAX // 2  # of one service in a day; twice as many in all
 LOGS_MAX = 2 * INSTANCES_MAX
 SPANS_MAX = 1024
 NAMED_MAX = 256  # of the surplus

@@ -1,7 +1,7 @@
 """Read once what the checks need to know about the fleet. Nothing is written to a peer.
 
 Peers keep the last beat of an authority that has ended, and its date may come from a wrong clock.
-So the peers are read repeatedly, and a process counts as running if it signs something new.
+So the peers are read repeatedly, and a process counts as running if it writes something new.
 """
 
 import asyncio
@@ -19,12 +19,15 @@ from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
 from sidecar.cli.check.shared_keys import read_claims
 from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.options.peer_options import TIMEOUT_MS
+from sidecar.core.decision import report_counters
+from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.issuer.standby.claim import Claim
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
+from sidecar.core.peers.pod_keys import REPORT_INTERVAL_MAX_MS
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
@@ -159,6 +162,7 @@ async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
     loop, ttl_ms = asyncio.get_running_loop(), seen.trust.body.limits.ttl_max_ms
     ends_s = loop.time() + min(ttl_ms, WATCH_MAX_MS) / 1000
     since: int | None = None
+    first: dict[str, ReportBody] = {}
     while True:
         started = clock.now().wall
         for peer in peers:
@@ -166,9 +170,15 @@ async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
                 for beat in await _read_beats(peer, seen.trust):
                     seen.beats.setdefault(peer.id, {})[beat.issuer] = beat.issued_at
                     _note(seen.authorities, beat.issuer, Sender(beat, beat.issued_at), since)
-        for member in await reports.read(clock.now()):
-            body = member.report.body
-            _note(seen.sidecars, member.name, Sender(body, body.sent_at), since)
+        now = clock.now()
+        for member in await reports.read(now):
+            if not reports.has_ended(member, now):
+                body = member.report.body
+                _note(seen.sidecars, member.name, Sender(body, body.sent_at), since)
+                sidecar = seen.sidecars[member.name]
+                is_first = first.setdefault(member.name, body) is body
+                if is_first and member.life.changed_at != NEVER:
+                    sidecar.ahead_ms = _estimate_clock(body, seen)
         offsets = [one.ahead_ms for one in seen.authorities.values()]
         offsets += [one.ahead_ms for one in seen.sidecars.values()]
         # A clock that seems wrong is measured again, because a paused sender looks the same.
@@ -186,6 +196,19 @@ async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
         for name, one in known.items()
         if name not in seen.sidecars and Reason.DRAINING.code not in one.body.reasons
     ]
+
+
+def _estimate_clock(body: ReportBody, seen: Observation) -> int:
+    """Return how far the clock of a pod is ahead that has written only nonce entries.
+
+    The date of its report can be 30 s old. But the pod compares its clock with the authorities.
+    """
+    figures, now = report_counters.decode(body.counters), clock.now().wall
+    offsets = [one.ahead_ms for one in seen.authorities.values() if one.ahead_ms is not None]
+    if offsets and figures.clock_ahead_ms is not None:
+        return min(offsets, key=abs) + (figures.clock_ahead_ms if figures.is_clock_wrong else 0)
+    oldest = now - REPORT_INTERVAL_MAX_MS - figures.silent_after_ms
+    return body.sent_at - min(max(body.sent_at, oldest), now)
 
 
 def _note(known: dict[str, Sender[Body]], name: str, new: Sender[Body], since: int | None) -> None:

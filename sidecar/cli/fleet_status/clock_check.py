@@ -17,6 +17,7 @@ from sidecar.authority.signing import peer_objects
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.instant import WallMs
+from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
@@ -78,6 +79,8 @@ async def measure_clock(peers: Sequence[Peer], trust: Trust) -> ClockReading:
         if new := await _beat_dates(peers, trust) - beats:
             return _compare("the authority", new)
     new = await _report_dates(reader) - reports
+    # The report of a pod whose nonce entry changes is far younger than the tolerance.
+    new |= {one.report.body.sent_at for one in reader.fleet.members if one.life.changed_at != NEVER}
     return _compare("the sidecars", new) if new else by_peers
 
 

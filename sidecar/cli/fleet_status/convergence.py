@@ -179,7 +179,9 @@ async def _watch(
     while True:
         for one in fleet.instances:
             if _is_in_scope(one, epoch, services):
-                count.add(one.body, serves_epoch=_serves_epoch(one, epoch))
+                count.add(
+                    one.body, serves_epoch=_serves_epoch(one, epoch), valid_ms=one.unchanged_ms
+                )
         elapsed_ms = round(((arrived_s or loop.time()) - began_s) * 1000)
         view = view_fleet(fleet.instances, epoch, elapsed_ms, services)
         gaps = fleet.list_gaps(frozenset(epoch.predicate.scope.instances))
@@ -202,7 +204,7 @@ async def _watch(
 def _silent_row(name: str) -> Row:
     return {
         "instance": name, "epoch": None, "policy": None, "state": SILENT, "reasons": [],
-        "faults": [], "age_ms": None, "holds": False, "gone": False,
+        "faults": [], "age_ms": None, "report_age_ms": None, "holds": False, "gone": False,
     }  # fmt: skip
 
 

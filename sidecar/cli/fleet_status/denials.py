@@ -6,6 +6,8 @@
   requests before counts as 0%.
 * Counting begins for each process with its first report under the new epoch. Denials during the
   change and during a restart are therefore left out.
+* After a change of rules, a sidecar reports new counts at intervals that double. The time after its
+  first report also counts as long as it has no requests, because it reports the first one at once.
 * A rise counts only if chance cannot explain it. Otherwise some of hundreds of services would fail
   each rollout.
 
@@ -128,6 +130,10 @@ def _margins(traffic: Traffic, z: float) -> tuple[float, float]:
     return share - (centre - half), centre + half - share
 
 
+def _requests(body: ReportBody) -> int:
+    return report_counters.total_traffic(body.counters).requests
+
+
 class DenialCount:
     """Counts the requests under a new epoch.
 
@@ -142,13 +148,20 @@ class DenialCount:
         # By instance and process, because counters start at 0 with each process.
         self._first: dict[tuple[str, str], ReportBody] = {}
         self._last: dict[tuple[str, str], ReportBody] = {}
+        self._counted_ms: dict[tuple[str, str], int] = {}
 
-    def add(self, body: ReportBody, *, serves_epoch: bool) -> None:
-        """Add a report. A process that has served under the epoch counts in any later state."""
+    def add(self, body: ReportBody, *, serves_epoch: bool, valid_ms: int = 0) -> None:
+        """Add a report. A process that has served under the epoch counts in any later state.
+
+        `valid_ms` is the time for which the sidecar has kept this report.
+        """
         process = (body.instance, body.boot_id)
         if serves_epoch or process in self._first:
             self._first.setdefault(process, body)
             self._last[process] = body
+            first = self._first[process]
+            is_idle = _requests(body) == _requests(first)
+            self._counted_ms[process] = body.sent_at - first.sent_at + (valid_ms if is_idle else 0)
 
     def compare(self) -> list[Comparison]:
         """Return the comparison of each service, by name."""
@@ -164,5 +177,5 @@ class DenialCount:
             total = report_counters.total_traffic(last.counters)
             after += total.since(report_counters.total_traffic(first.counters))
             was_used = was_used or total.requests > 0
-        counted_ms = max(last.sent_at - first.sent_at for first, last in pairs)
+        counted_ms = max(self._counted_ms[first.instance, first.boot_id] for first, _ in pairs)
         return Comparison(service, before, after, self._limit, counted_ms, was_used)

@@ -54,10 +54,11 @@ class LiveFleet(FleetWatch):
     async def read(self, *, only_known: bool = False) -> list[Instance]:
         """Read all peers once, and return the instances."""
         now = clock.now()
-        return self.update(await self.reader.read(now, only_known=only_known), now)
+        members = await self.reader.read(now, only_known=only_known)
+        return self.update(members, now, self.reader.written_at)
 
     async def settle(self) -> list[Instance]:
-        """Read until each sidecar has sent a new report or is silent, and return the instances."""
+        """Read until each sidecar has written anew or is silent, and return the instances."""
         # Sidecars that start meanwhile must not keep the command waiting.
         ends_s = asyncio.get_running_loop().time() + CONFIRM_MAX_MS / 1000 + 2 * POLL_S
         await self._read_with_note()

@@ -27,6 +27,7 @@ from sidecar.sync.redis_client import Peer
 from sidecar.telemetry.diagnosis.diagnosis import describe_authority
 
 DIGEST_DIGITS = 8
+OLD_FIGURES_MS = 5_000  # the table shows the age of older counts
 HEADERS = (
     "instance", "service", "state", "epoch", "trust", "lease", "age", "policy", "enforcement",
     "build", "denied", "reasons",
@@ -96,7 +97,7 @@ def print_fleet(
 async def read_overview(
     peers: Sequence[Peer], trust: Trust, services: Sequence[str] = ()
 ) -> Overview:
-    """Read the peers until each sidecar and authority has signed something new, or is silent."""
+    """Read the peers until each sidecar and authority has written something new, or is silent."""
     watch = AuthorityWatch()
     _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(trust.domain),))
     failed = {peer: result for peer, result in results.items() if result != peer_objects.OK}
@@ -161,10 +162,12 @@ def format_share(traffic: Traffic | None) -> str | None:
 
 def _cells(instance: Instance, enforcement: Enforcement | None) -> list[object]:
     row, is_silent = instance.row(), instance.state == SILENT
+    denied = None if is_silent else format_share(instance.figures.recent)
+    if denied and instance.report_age_ms >= OLD_FIGURES_MS:
+        denied += f" ({instance.report_age_ms // 1000} s ago)"
     return [
         instance.name, row["service"], instance.state + (" (mirror)" if row["mirror"] else ""),
         row["epoch"], row["trust"], None if is_silent else f"{row['lease_ms_left']} ms",
         f"{instance.age_ms} ms", (instance.body.policy_sha256 or "")[:DIGEST_DIGITS] or None,
-        enforcement, row["build"], None if is_silent else format_share(instance.figures.recent),
-        " ".join(instance.reasons) or None,
+        enforcement, row["build"], denied, " ".join(instance.reasons) or None,
     ]  # fmt: skip

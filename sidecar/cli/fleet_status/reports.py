@@ -32,6 +32,8 @@ async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -
         _warn_once(f"the fleet cannot be read {explain_failures(reader.failures)}")
     for gap in reader.gaps:
         _warn_once(f"this command does not see all sidecars: {gap}")
+    read_at = clock.now()
+    members = [member for member in members if not reader.has_ended(member, read_at)]
     recent = [member for member in members if member.report.body.sent_at > now - RECENT_MS]
     # A running authority removes old reports. An old date then means that a clock is wrong.
     if len(recent) < len(members) and await peer_objects.read_beats(peers, trust, now):
@@ -64,7 +66,8 @@ async def poll_reports(watch: FleetReader, ends_s: float) -> Sequence[Member] | 
         return None
     await asyncio.sleep(min(POLL_S, left_s))
     failed_before = bool(watch.failures)
-    members = await watch.read(clock.now())
+    now = clock.now()
+    members = [member for member in await watch.read(now) if not watch.has_ended(member, now)]
     if watch.failures and not failed_before:
         why = explain_failures(watch.failures)
         console.print_text(f"note: not all peers return reports {why}", err=True)

@@ -77,7 +77,8 @@ def list_entries(
         since = min((at for halt, at in halts if stops(halt, instance)), default=None)
         if since is None:
             return Entry(sighting, kind)
-        if instance.member.seen_at - since < CONFIRM_MAX_MS * NS_PER_MS:
+        member = instance.member  # an entry that names its report says that this is still true
+        if max(member.seen_at, member.life.named_at) - since < CONFIRM_MAX_MS * NS_PER_MS:
             return Entry(sighting, "unknown")
         return Entry(sighting, kind, ignores_halt=True)
 

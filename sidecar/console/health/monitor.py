@@ -127,6 +127,9 @@ class Monitor:
                 continue
             else:
                 await self._add(reader, reading, replies)
+                if not self._is_current.is_set() and reading.awaits_entries:
+                    await asyncio.sleep(began_s + PAUSE_MIN_S - loop.time())
+                    continue
             self._is_current.set()
             self._on_read()
             await asyncio.sleep(pause_s(loop.time() - began_s, self._peers.ttl_ms / 1000))

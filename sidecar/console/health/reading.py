@@ -10,7 +10,9 @@ from dataclasses import dataclass
 from sidecar.authority.fleet import SILENT, FleetReader
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.issuer.fleet import Member
-from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
+from sidecar.fleet_view.instances import CONFIRM_MAX_MS, UNKNOWN, FleetWatch, Instance
+
+ENTRY_WAIT_MS = 1_200  # more than two rounds of a sidecar by default
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,9 +51,19 @@ class Reading:
 
     @property
     def is_settled(self) -> bool:
-        """Whether each instance has sent a new report, or has had enough time for one."""
+        """Whether each instance has written something new, or has had enough time for that."""
         watched_ms = (self._previous.boot - self._began.boot) // NS_PER_MS
         return self._watch.is_settled or watched_ms > CONFIRM_MAX_MS
+
+    @property
+    def awaits_entries(self) -> bool:
+        """Whether pods have not yet had the time to write a second nonce entry."""
+        return any(
+            one.state == UNKNOWN
+            and one.member.life.entry
+            and one.member.silent_ms(self._previous.boot) < ENTRY_WAIT_MS
+            for one in self._watch.instances
+        ) and self._previous.boot - self._began.boot < CONFIRM_MAX_MS * NS_PER_MS  # fmt: skip
 
     def add(self, replies: Replies, members: Sequence[Member]) -> list[Instance]:
         """Return the instances whose reports are on the peers; `members` are the verified ones."""

@@ -101,8 +101,9 @@ class Tracker:
             memory.checkpoint, memory.requests_at_checkpoint = checkpoint, requests
         is_known = body.audit and not instance.figures.workers and instance.state != SILENT
         backlog = max(0, requests - memory.requests_at_checkpoint) if is_known else None
-        # The report was written during the pause before it was first read. Its date says when, as
-        # far as a wrong clock cannot have moved it out of that time.
+        # The report or entry was written during the pause before it was first read. The date of a
+        # report says when, as far as a wrong clock cannot have moved it out of that time. A sidecar
+        # that keeps its report has in each round about as much of a lease as the report says.
         age_ms = min(max(instance.age_ms, now.wall - body.sent_at), instance.age_ms + pause_ms)
         left_ms = max(0, body.lease_ms_left - age_ms) if instance.state == body.state else 0
         return Sighting(instance, left_ms, memory.since_ms, backlog)

@@ -48,7 +48,6 @@ OUTSTANDING_MAX = 256  # remembered reports: far more than are made within a ttl
 BEATS_MAX = 64  # remembered beats that cover a report
 TWIN_MS = 30_000  # each round makes a report for so long after one of another process was found
 DOUBTFUL_ROUNDS = 8  # rounds that read all proofs after a sign of another process
-ONLY_WHEN_DUE = False  # until the readers of reports follow the nonce entries
 
 
 class Reporter:
@@ -100,7 +99,7 @@ class Reporter:
         latest, writer = self._latest, self.writer
         schedule, every_ms = self._schedule, self._every_ms
         summary = report_content.summarize(content, (writer.counters, self._pace_ms), now)
-        is_due = schedule.is_due(summary, now.boot) or not ONLY_WHEN_DUE
+        is_due = schedule.is_due(summary, now.boot)
         if not self._is_draining and content.status.is_draining:
             self._is_draining = is_due = True
         elif self._is_early(now) and not self._is_urgent(summary.major, now):

@@ -47,10 +47,11 @@ class PodRig:
         self.rig = Rig(freshness=freshness, identity=who, **options)
         self.peers = {peer: AccountPeer() for peer in PEERS}
         self.who, self.seq, self.epoch = who, 0, FIRST
+        self.status = ev.NO_STATUS
 
     def run_round(self, ms: int, *, takes_ms: int = 0, nonce: bytes = b"") -> ev.RoundEnded:
         nonce = nonce or hashlib.sha256(f"{self.who.boot_id}{ms}".encode()).digest()
-        commands = self.rig.handle(ev.RoundDue(0.5, nonce), now(ms))
+        commands = self.rig.handle(ev.RoundDue(0.5, nonce, self.status), now(ms))
         for command in commands:  # grows while peers are asked again
             if isinstance(command, ev.ReadPeer) and command.hashes:
                 reply = self.peers[command.peer].answer(command)

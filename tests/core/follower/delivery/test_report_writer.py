@@ -28,13 +28,13 @@ def test_a_denied_write_is_repeated_the_other_way_in_the_same_round_without_a_fa
     assert keys.report not in pod.peers[B].values, "each peer gets another name"
 
 
-def test_each_report_has_a_new_nonce_and_the_shared_way_is_not_tried_again() -> None:
+def test_each_round_has_a_new_nonce_and_the_shared_way_is_not_tried_again() -> None:
     pod, nonces = PodRig(), set()
     for number in range(5):
         pod.run_round(250 * number)
         nonces.add(pod.written()[1])
     assert len(nonces) == 5
-    assert commands(pod, A)[1:] == [["PSETEX", "PSETEX"]] * 5
+    assert commands(pod, A)[1:] == [["PSETEX", "PSETEX"]] * 2 + [["PSETEX"]] * 3
 
 
 def test_peers_in_different_ways_are_counted_in_the_next_report() -> None:
