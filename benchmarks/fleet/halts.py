@@ -78,7 +78,7 @@ class _Operator:
 
     def publish(self, order: Order, *, has_hint: bool = True) -> float:
         commands = peer_objects.order_commands(self._trust, order)
-        batch = resp.encode(one for one in commands if has_hint or one[0] != "PUBLISH")
+        batch = resp.encode([one for one in commands if has_hint or one[0] != "PUBLISH"])
         sent_s = time.time()
         self._send(batch)
         return sent_s

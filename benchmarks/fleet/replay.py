@@ -27,11 +27,12 @@ from benchmarks.fleet.traffic import Line, Script
 from benchmarks.fleet.tree import Tree
 from sidecar import clock
 from sidecar.cli.peers import server_limits
+from sidecar.core.follower.delivery import report_schedule
 from sidecar.core.objects import report
 from sidecar.core.peers.pod_keys import Kind
 from sidecar.sync import resp
 
-REPORT_S = 30  # An idle sidecar signs a new report this often.
+REPORT_S = (report_schedule.EARLIEST_MS + report_schedule.LATEST_MS) / 2 / 1000  # on average
 LINES = 100  # connections to each peer that the pods share
 PODS_AT_ONCE = 500
 COVERED_S = 120
@@ -163,7 +164,7 @@ class Replay:
         scripts = {}
         for connection, lines in zip(self._main, self._lines, strict=True):
             commands = [one for batch in connection.batches for one in batch.commands]
-            greeting = resp.encode(one for one in commands if one[0] in _GREETINGS)
+            greeting = resp.encode([one for one in commands if one[0] in _GREETINGS])
             scripts |= {line: iter([(0, greeting)]) for line in lines}
         traffic.play(scripts)
 

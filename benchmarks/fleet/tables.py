@@ -72,7 +72,10 @@ def replayed(document: Document) -> str:
         parts.append(
             f"{figures['together: pods']:,} pods connected within "
             f"{figures['together: last pod connected, s']:.1f} s. A beat covered all of them "
-            f"{figures['together: all in the tree, s']:.1f} s after the first had started."
+            f"{figures['together: all in the tree, s']:.1f} s after the first had started. "
+            f"Meanwhile the authority used {figures['together: CPU of the authority, s']:.1f} s of "
+            f"CPU time, the three peers {figures['together: CPU of all peers, s']:.1f} s, and the "
+            f"replay {figures['together: CPU of the replay, s']:.1f} s."
         )
     if "beyond the limit: instances" in figures:
         parts.append(

@@ -7,6 +7,7 @@ its first reads on, with the recorded pauses. The peers have the limits for a fl
 import time
 from collections.abc import Sequence
 
+from benchmarks import usage
 from benchmarks.fleet import deployment, traffic
 from benchmarks.fleet.deployment import DOMAIN, Deployment
 from benchmarks.fleet.large import SAMPLE
@@ -38,18 +39,20 @@ def measure(fleet: Deployment, replay: Replay, count: int) -> dict[str, float]:
         first_lines.append(next(iter(own)))
         scripts |= own
     changes = len(deployment.gate_states(fleet.sidecars[0]))
-    began_s = time.monotonic()
+    before_s, began_s = _cpu_s(fleet), time.monotonic()
     try:
         traffic.play(scripts, lambda: replay.tree.beat().body.fleet.size == size)
         if replay.tree.beat().body.fleet.size < size:  # The recording has ended too early.
             with replay.alive():
                 replay.wait_until_covered()
         covered_s = time.monotonic() - began_s
+        cpu_s = {name: now - before_s[name] for name, now in _cpu_s(fleet).items()}
         sample = replay.sample(SAMPLE)
         figures = {
             "pods": count,
             "last pod connected, s": max(line.opened_s for line in first_lines) - began_s,
             "all in the tree, s": covered_s,
+            **cpu_s,
             "missing leaves": len(sample) - replay.tree.count_proven(sample),
             "refused or evicted connections": max(
                 fleet.peer_total(*_REFUSALS), sum(line.is_lost for line in scripts)
@@ -61,6 +64,14 @@ def measure(fleet: Deployment, replay: Replay, count: int) -> dict[str, float]:
         for line in scripts:
             line.close()
     return {f"together: {name}": value for name, value in figures.items()}
+
+
+def _cpu_s(fleet: Deployment) -> dict[str, float]:
+    return {
+        "CPU of the authority, s": usage.own_cpu_us(fleet.authority.pid) / 1e6,
+        "CPU of all peers, s": sum(usage.own_cpu_us(peer.pid) for peer in fleet.peers) / 1e6,
+        "CPU of the replay, s": time.process_time(),
+    }
 
 
 def _steps(replay: Replay) -> list[_Step]:
