@@ -8,6 +8,9 @@
 * After a success, the next attempt starts at once. Later attempts start 50, 100, 200, 400 and then
   always 500 ms after the start of the previous one, minus a random part of up to one half. So a
   peer that returns is used again within about half a second.
+* If a handshake or login over TLS times out, the next one gets 8 s, and further ones 16 s. A peer
+  that has to sign thousands of handshakes would otherwise finish none of them before its client
+  has given up and begun another one.
 * Each attempt tries all addresses of the host name and reads the credentials anew.
 """
 
@@ -25,6 +28,7 @@ from sidecar.sync.resolver import Resolver
 
 TCP_MS = 500  # timeout for TCP to one address; at least the timeout of a batch
 LOGIN_MS = 1_000  # timeout for TLS handshake and login; at least the timeout of a batch
+TLS_LOGIN_MAX_MS = 16_000
 BACKOFF_MS = (0, 50, 100, 200, 400, 500)
 SHORT_S = 0.05  # a batch waits for the next attempt if it starts within this time
 
@@ -59,14 +63,19 @@ class Attempt:
         login: Its credentials.
         resolver: Looks up its host name.
         timeout_ms: The timeout of a batch.
+        login_ms: The timeout for TLS handshake and login.
+
+    Attributes:
+        is_login_slow: Whether that timeout has expired for one of the addresses.
     """
 
     def __init__(
-        self, address: PeerAddress, login: Login, resolver: Resolver, timeout_ms: int
+        self, address: PeerAddress, login: Login, resolver: Resolver, timeout_ms: int, login_ms: int
     ) -> None:
+        self.is_login_slow = False
         self._address, self._login, self._resolver = address, login, resolver
         self._tcp_s = max(timeout_ms, TCP_MS) / 1000
-        self._login_s = max(timeout_ms, LOGIN_MS) / 1000
+        self._login_s = max(timeout_ms, login_ms) / 1000
         self._stage = Stage.CREDENTIALS
 
     def timeout_error(self) -> PeerError:
@@ -93,6 +102,7 @@ class Attempt:
             except PeerError as error:
                 errors.append((self._stage, error))
             except TimeoutError:
+                self.is_login_slow |= self._stage > Stage.TCP
                 errors.append((self._stage, self.timeout_error()))
             except OSError as error:
                 errors.append((self._stage, PeerError(PeerFault.REFUSED, describe_error(error))))
@@ -153,6 +163,7 @@ class Connector:
         host = "127.0.0.1" if address.forwarded_port else address.host
         self._resolver = resolver or Resolver(host, address.port)
         self._jitter = jitter
+        self._login_ms = LOGIN_MS
         self._attempt = self._new_attempt()
         self._task: asyncio.Task[Connection | PeerError] | None = None
         self._started_s = 0.0  # start of the latest attempt, in the event loop's time
@@ -176,6 +187,8 @@ class Connector:
         result = await asyncio.shield(self._task)
         self._task = None
         if isinstance(result, PeerError):
+            if self._attempt.is_login_slow and self._address.tls:
+                self._login_ms = min(8 * self._login_ms, TLS_LOGIN_MAX_MS)
             self.on_failure(result)
             raise result
         return result
@@ -193,7 +206,7 @@ class Connector:
 
     def on_success(self) -> None:
         """Reset the backoff after a successful batch."""
-        self._failures = 0
+        self._failures, self._login_ms = 0, LOGIN_MS
 
     def on_failure(self, error: PeerError) -> None:
         """Extend the backoff after a failed attempt or batch."""
@@ -201,6 +214,11 @@ class Connector:
         pause_ms = BACKOFF_MS[min(self._failures, len(BACKOFF_MS) - 1)]
         self._failures += 1
         self._next_attempt_s = self._started_s + pause_ms * (1 - self._jitter() / 2) / 1000
+
+    @property
+    def recovery_ms(self) -> int:
+        """How long to wait for late replies before a connection is replaced."""
+        return max(self._timeout_ms, self._login_ms if self._address.tls else 0)
 
     @property
     def is_failing(self) -> bool:
@@ -233,7 +251,7 @@ class Connector:
             await asyncio.sleep(left_s)
 
     def _new_attempt(self) -> Attempt:
-        return Attempt(self._address, self._login, self._resolver, self._timeout_ms)
+        return Attempt(self._address, self._login, self._resolver, self._timeout_ms, self._login_ms)
 
 
 def _login(username: str | None, password: str | None) -> Sequence[str]:

@@ -6,9 +6,9 @@
   one is this tag, so the late reply to an earlier batch can't be mistaken for a new one.
 * An error or an unexpected reply closes the connection and fails all batches on it. A connection
   that closes while it is idle fails the next batch, so that the cause is reported.
-* After a timeout, the connection is kept if the late replies arrive within another timeout. They
-  are dropped, and new batches wait for them. Otherwise, a server that was busy for a moment would
-  have to serve new logins of all its clients at once.
+* After a timeout, the connection is kept if the late replies arrive within another timeout, or with
+  TLS within the time for a handshake. They are dropped, and new batches wait for them. Otherwise, a
+  server that was busy for a moment would have to serve new logins of all its clients at once.
 """
 
 import asyncio
@@ -173,7 +173,7 @@ class Pipeline:
         else:
             self._late += 1
             if self._late_timer is None:
-                delay_s = self._timeout_ms / 1000
+                delay_s = self._connector.recovery_ms / 1000
                 self._late_timer = self._loop.call_later(delay_s, self.on_failure, error)
         batch.on_result(error)
 

@@ -105,6 +105,21 @@ async def test_the_error_is_that_of_the_most_advanced_address(server, monkeypatc
         await made(server.port, NOWHERE, HOST, NOWHERE).open()
 
 
+async def test_the_time_for_a_tls_handshake_grows_until_a_batch_succeeds(server, monkeypatch):
+    """An overloaded peer would otherwise work only on handshakes that clients have given up."""
+    monkeypatch.setattr(redis_connector, "LOGIN_MS", 20)
+    monkeypatch.setattr(redis_connector, "TLS_LOGIN_MAX_MS", 170)
+    peer = Connector(PeerAddress("p", HOST, server.port, tls=True), 1, lambda: 0.0)
+    for limit_s in (0.02, 0.16):
+        peer._next_attempt_s = 0
+        with pytest.raises(PeerError, match="TLS handshake"):
+            await peer.connect()
+        assert peer._attempt._login_s == limit_s
+    assert (peer.recovery_ms, made(server.port).recovery_ms) == (170, LIMIT_MS)
+    peer.on_success()
+    assert peer._new_attempt()._login_s == 0.02
+
+
 @pytest.mark.parametrize(("jitter", "part"), [(0.0, 1.0), (1.0, 0.5)])
 def test_the_backoff_grows_to_half_a_second_with_jitter(jitter, part):
     peer = made(1, jitter=jitter)
