@@ -73,7 +73,12 @@ def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -
 
 def can_read(build: str, feature: Feature) -> bool:
     """Return whether a version reads a feature. An unknown version counts as the oldest."""
-    return _numbers(build) >= _numbers(feature.since)
+    return is_at_least(build, feature.since)
+
+
+def is_at_least(build: str, version: str) -> bool:
+    """Return whether a build has this version or a later one. An unknown build has not."""
+    return _numbers(build) >= _numbers(version)
 
 
 def build_note(beat: BeatBody) -> bytes:

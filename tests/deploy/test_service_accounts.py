@@ -222,6 +222,9 @@ def test_the_shipped_limits_follow_the_formulas():
     assert set(server_limits.CONNECTION_LIMITS) <= set(lines)
     value = dict(line.split(" ", 1) for line in lines if line.startswith("max"))
     sidecars, maxclients = server_limits.SHIPPED_SIDECARS, int(value["maxclients"])
-    assert maxclients >= server_limits.connections(sidecars)
+    assert maxclients >= server_limits.connections(2 * sidecars), "during a rollout"
+    older = ["0.1.0"] * server_limits.SHIPPED_OLDER_SIDECARS
+    assert maxclients >= server_limits.connections_of(older)
+    assert server_limits.connections_of(["0.1.0", "?", "0.3.0", "0.10.0+a"]) == 100 + 3 + 3 + 1 + 1
     assert int(value["maxmemory-clients"][:-2]) * MIB >= server_limits.client_bytes(maxclients)
     assert int(value["maxmemory"][:-2]) * MIB >= server_limits.memory_bytes(maxclients, sidecars)

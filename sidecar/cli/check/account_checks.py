@@ -3,6 +3,7 @@
 import asyncio
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
 
 from sidecar.bounded_read import MIB
 from sidecar.cli.check.deployment import Deployment
@@ -17,6 +18,13 @@ from sidecar.sync.redis_client import Peer
 _SAMPLE_S = 0.6  # longer than two rounds of a sidecar with the default `sync.poll`
 _UPGRADE = "epochgate peers accounts --service NAME"
 _DROP = "epochgate peers accounts --drop-shared"
+
+
+class _Size(NamedTuple):
+    """The number of sidecars in a fleet, and the connections that it needs on each peer."""
+
+    sidecars: int
+    connections: int
 
 
 def accounts(deployment: Deployment) -> Iterator[Finding]:
@@ -113,11 +121,13 @@ def limits(deployment: Deployment) -> Iterator[Finding]:
     if not servers:
         yield Finding("skipped", "no peer shows its settings to this account")
         return
-    sidecars, has_accounts = len(deployment.fleet.sidecars), _has_accounts(deployment)
+    builds = [one.body.build for one in deployment.fleet.sidecars.values()]
+    size = _Size(len(builds), server_limits.connections_of(builds))
+    has_accounts = _has_accounts(deployment)
     findings = [
         finding
         for peer, info in servers.items()
-        for finding in _limits(peer, info, sidecars, has_accounts=has_accounts)
+        for finding in _limits(peer, info, size, has_accounts=has_accounts)
     ]
     unread = []
     if has_accounts:
@@ -125,7 +135,7 @@ def limits(deployment: Deployment) -> Iterator[Finding]:
         unread = [peer for peer, value in values.items() if value is None]
         for peer, value in values.items():
             if value is not None:
-                findings += _client_limit(peer, servers[peer], value, sidecars)
+                findings += _client_limit(peer, servers[peer], value, size)
     yield from sorted(findings, key=lambda finding: finding.advice)
     note = f"`maxmemory-clients` of {list_names(unread)} could not be read with this account"
     if not findings:
@@ -155,11 +165,11 @@ async def _read_client_limits(
 
 
 def _client_limit(
-    peer: str, info: Mapping[str, str], limit_bytes: int, sidecars: int
+    peer: str, info: Mapping[str, str], limit_bytes: int, size: _Size
 ) -> Iterator[Finding]:
     maxclients, maxmemory = (_number(info, name) for name in ("maxclients", "maxmemory"))
     least = server_limits.client_bytes(maxclients)
-    spare = max(0, maxmemory - server_limits.memory_bytes(maxclients, sidecars))
+    spare = max(0, maxmemory - server_limits.memory_bytes(maxclients, size.sidecars))
     has = f"{peer} has a `maxmemory-clients` of {limit_bytes // MIB} MiB"
     if not limit_bytes:
         text = f"{peer} has no `maxmemory-clients`, so the connections of one pod can fill it"
@@ -169,19 +179,19 @@ def _client_limit(
         text = f"{has}, which leaves too little of its `maxmemory` for keys"
     else:
         return
-    yield Finding("warning", text, _size_advice(maxclients, sidecars))
+    yield Finding("warning", text, _size_advice(maxclients, size))
 
 
-def _size_advice(maxclients: int, sidecars: int) -> str:
-    wanted = server_limits.settings(max(maxclients, server_limits.connections(sidecars)), sidecars)
+def _size_advice(maxclients: int, size: _Size) -> str:
+    wanted = server_limits.settings(max(maxclients, size.connections), size.sidecars)
     return f"Set these on the server: {_quote(wanted)}."
 
 
 def _limits(
-    peer: str, info: Mapping[str, str], sidecars: int, *, has_accounts: bool
+    peer: str, info: Mapping[str, str], size: _Size, *, has_accounts: bool
 ) -> Iterator[Finding]:
     maxclients, maxmemory = (_number(info, name) for name in ("maxclients", "maxmemory"))
-    needed, advice = server_limits.connections(sidecars), _size_advice(maxclients, sidecars)
+    needed, advice = size.connections, _size_advice(maxclients, size)
     if 0 < maxclients < needed:
         text = f"{peer} accepts {maxclients} connections, but this fleet needs {needed}"
         yield Finding("warning", text, advice)
@@ -190,7 +200,7 @@ def _limits(
     policy = info.get("maxmemory_policy", "")
     if not maxmemory:
         yield Finding("warning", f"{peer} has no `maxmemory`, so one pod can fill it", advice)
-    elif maxmemory < (least := server_limits.memory_bytes(maxclients, sidecars)):
+    elif maxmemory < (least := server_limits.memory_bytes(maxclients, size.sidecars)):
         text = f"{peer} has {maxmemory // MIB} MiB, but its `maxclients` and this fleet need"
         yield Finding("warning", f"{text} {-(-least // MIB)} MiB", advice)
     # The check `peers` names the policies that evict all keys.

@@ -116,7 +116,7 @@ class AccountFolder:
         if (own := self.server_file) is not None:
             if not own.is_configuration:
                 self._add_missing(own, OPERATOR)  # a server can load only a file of accounts again
-            elif sidecars <= server_limits.SHIPPED_SIDECARS:
+            elif sidecars <= server_limits.SHIPPED_OLDER_SIDECARS:
                 own.lines = server_limits.with_shipped_limits(own.lines)
 
     def _add_missing(self, file: AccountFile, account: str) -> None:

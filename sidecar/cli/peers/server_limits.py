@@ -1,11 +1,14 @@
 """The limits that a peer needs for a fleet, as `deploy/redis/redis.conf` explains them."""
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from sidecar.bounded_read import KIB, MIB
 from sidecar.cli import bundled_files
+from sidecar.core import readable
 
-SHIPPED_SIDECARS = 1600  # what the limits of deploy/redis/redis.conf are for
+SHIPPED_SIDECARS = 2000  # what the limits of deploy/redis/redis.conf are for
+SHIPPED_OLDER_SIDECARS = 1600
+ONE_CONNECTION_SINCE = "0.3.0"  # older sidecars have three connections to each peer
 POLICY = "volatile-lru"
 CONNECTION_LIMITS = (
     "proto-max-bulk-len 2mb",
@@ -21,9 +24,15 @@ _EARLIER = (
 _EARLIER_COMMENTS = ("# Refuse writes when", "# Do not disconnect", "# Disconnect subscribers")
 
 
-def connections(sidecars: int) -> int:
-    """Return the lowest `maxclients` for a fleet."""
-    return 100 + 3 * sidecars
+def connections(sidecars: int, older: int = 0) -> int:
+    """Return the lowest `maxclients` for a fleet, of whose sidecars `older` have three each."""
+    return 100 + sidecars + 2 * older
+
+
+def connections_of(builds: Iterable[str]) -> int:
+    """Return the lowest `maxclients` for sidecars with these versions."""
+    is_older = [not readable.is_at_least(build, ONE_CONNECTION_SINCE) for build in builds]
+    return connections(len(is_older), sum(is_older))
 
 
 def client_bytes(maxclients: int) -> int:
