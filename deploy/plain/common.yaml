@@ -222,13 +222,17 @@ data:
     # One peer: an independent Redis or Valkey server. Do not use replication, Sentinel or Cluster, because
     # the quorum needs servers that fail independently.
 
-    # These limits are for up to 1,600 sidecars. `epochgate check` compares them with your fleet.
-    #   maxclients        = 100 + 3 for each sidecar
+    # These limits are for up to 2,000 sidecars, also while a rollout replaces all of them at once.
+    # `epochgate check` compares them with your fleet.
+    #   maxclients        = 100 + 1 for each sidecar (3 for each one before version 0.3.0)
     #   maxmemory-clients = 16mb + 32kb for each of maxclients
     #   maxmemory         = maxmemory-clients + 64mb + 8kb for each sidecar
     maxclients 5000
     maxmemory-clients 176mb
     maxmemory 256mb
+    # Connections that may wait to be accepted when many pods start together. Linux limits this number to
+    # net.core.somaxconn.
+    tcp-backlog 4096
     # When the memory is full, evict only keys that expire. Everything that the account of a service can
     # write expires. Beats, halts, epochs and trust documents do not, so they always find room.
     maxmemory-policy volatile-lru
@@ -251,7 +255,7 @@ data:
     # render.sh creates this file from users.acl.
     aclfile /run/peer/users.acl
 
-    # There are few connections, which stay open. Sidecars detect dead ones with their own timeout.
+    # Connections stay open. Sidecars detect dead ones with their own timeout.
     tcp-keepalive 60
     timeout 0
 
@@ -1182,7 +1186,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-1
       annotations:
-        checksum/config: bbc9c899f9a162f85b28f946bf2104d01d6758e7093946c26bad59168710ff0e
+        checksum/config: 23d0555cb3408a317678b0566ec2f0a93d697f36512cbdca5f57c57a9c8caa72
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -1289,7 +1293,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-2
       annotations:
-        checksum/config: bbc9c899f9a162f85b28f946bf2104d01d6758e7093946c26bad59168710ff0e
+        checksum/config: 23d0555cb3408a317678b0566ec2f0a93d697f36512cbdca5f57c57a9c8caa72
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -1396,7 +1400,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-3
       annotations:
-        checksum/config: bbc9c899f9a162f85b28f946bf2104d01d6758e7093946c26bad59168710ff0e
+        checksum/config: 23d0555cb3408a317678b0566ec2f0a93d697f36512cbdca5f57c57a9c8caa72
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
