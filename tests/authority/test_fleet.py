@@ -29,6 +29,7 @@ def test_a_row_contains_the_report_and_its_age() -> None:
     assert fleet.rows(known(), {NAME}, builders.now(250)) == [{
         "instance": NAME, "service": "model", "region": "here", "state": "running", "epoch": 3,
         "policy": None, "trust": 1, "reasons": ["EG801"], "age_ms": 250, "lease_ms_left": 900,
+        "report_age_ms": 250,
         "build": "test", "included": True, "faults": [], "mirror": False, "clock_offset_ms": None,
         "recent": None,
     }]  # fmt: skip

@@ -261,3 +261,12 @@ async def test_many_new_instances_of_one_service_do_not_delay_the_others(start, 
     authority.store(origin(1), 4, 1)
     await authority.keeper.read_checkpoints()
     assert sizes(await authority.written())[origin(1)] == 4
+
+
+async def test_a_pod_that_has_left_is_listed_up_to_its_last_nonce_entry(start):
+    authority = start()
+    authority.read(500, report(1))
+    authority.fleet.members[0].life.changed_at = builders.now(8000).boot
+    authority.read(70_000)
+    (listed,) = (await authority.written()).during(Period())
+    assert (listed.first_report_ms - NOW, listed.last_report_ms - NOW) == (500, 8000)
