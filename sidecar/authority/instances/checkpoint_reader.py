@@ -43,6 +43,7 @@ class Watch:
         is_urgent: Whether its checkpoints are read before those of others.
         is_gone: Whether it has left the fleet.
         pods: Peer -> its keys there, if it writes with the account of its service.
+        alive_ms: When the authority last saw a new report or nonce entry of it.
     """
 
     body: ReportBody
@@ -50,6 +51,7 @@ class Watch:
     is_urgent: bool = True
     is_gone: bool = False
     pods: dict[PeerId, PodKeys] = field(default_factory=dict)
+    alive_ms: int = 0
 
 
 class CheckpointReader:
@@ -75,6 +77,7 @@ class CheckpointReader:
             return
         gone = {name for name in wanted if self.watches[name].is_gone}
         keys = {name: bytes.fromhex(self.watches[name].body.public) for name in wanted}
+        alive = {name: self.watches[name].alive_ms for name in wanted}
         answers = await asyncio.gather(*(self._read_peer(peer, wanted) for peer in self._peers))
         replies = [reply for reply in answers if reply is not None]
         if not replies:
@@ -88,6 +91,9 @@ class CheckpointReader:
         for name, logs in found.items():
             has_new_log = sum(tracker().add_log(name, log) for log in logs) > 0
             watch = self.watches.pop(name)
+            # Readers take the listed checkpoints for current at the last listed time.
+            if alive[name] > watch.seen_ms:
+                tracker().add_report(watch.body, alive[name], alive[name])
             watch.is_urgent = has_new_log or (watch.is_gone and name not in gone)
             if watch.is_urgent or not watch.is_gone:
                 self.watches[name] = watch

@@ -147,6 +147,8 @@ class InstanceKeeper:
         for member in fleet.members:
             body, watch = member.report.body, watches.get(member.name)
             if watch is not None and watch.body is body:
+                if member.life.changed_at > member.seen_at:
+                    watch.alive_ms = now.wall - member.silent_ms(now.boot)
                 continue
             seen_ms = now.wall - member.age_ms(now.boot)
             # After a slow read, a new instance may have run ever since the read before it.
@@ -170,11 +172,7 @@ class InstanceKeeper:
         )
 
     def _note_last_entry(self, member: Member, now: Now) -> None:
-        """List an instance up to its last nonce entry, which may be 30 s after its last report.
-
-        Readers take the listed checkpoints for current at that time. So this is done only just
-        before the checkpoints of the instance are read for the last time.
-        """
+        """List an instance that ends up to its last nonce entry, which follows its last report."""
         if member.alive_at > member.seen_at:
             alive_ms = now.wall - member.silent_ms(now.boot)
             self._tracker.add_report(member.report.body, alive_ms, alive_ms)

@@ -34,8 +34,8 @@ INCIDENTS = (
         name="silent-sidecar",
         title="A sidecar has stopped reporting",
         symptoms="`epochgate status --fleet` shows a sidecar as `silent`. Its clients get no "
-        "response, or status 503. An authority removes the report after five times `beat.ttl`, and "
-        "the sidecar is then no longer listed.",
+        "response, or status 503. The sidecar is listed until its report is removed or expires, "
+        "which takes five times `beat.ttl`, or up to 90 s with the account of a service.",
         cause="The process has ended or hangs, or it cannot write to any peer. With the reason "
         "`EG904`, the sidecar was shut down, and there is nothing to do.",
         steps=(

@@ -12,10 +12,12 @@ from sidecar.cli.fleet_status.denials import DenialCount
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.console.health.reading import Reading, read_reports
 from sidecar.core.objects import fleet_leaves, report
+from sidecar.core.objects.halt import OrderSet
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
 from tests import builders
+from tests.console.health import reads
 
 pytestmark = pytest.mark.redis
 
@@ -111,3 +113,11 @@ def test_the_time_without_requests_counts_although_no_new_report_comes():
     count, body = DenialCount({}, 0.05), builders.report_body(1, counters={"ok": 3})
     count.add(body, serves_epoch=True, valid_ms=1200)
     assert count.compare()[0].is_clearly_fine
+
+
+def test_the_console_notices_a_pod_that_keeps_its_report_after_a_halt():
+    seen = reads.Reads()
+    (entry,) = seen.read(300, reads.report(1, 300))
+    entry.sighting.instance.member.life.named_at = builders.now(3500).boot
+    orders = OrderSet((builders.make_order(builders.make_trust()),))
+    assert seen.entries(300, orders)[0].ignores_halt

@@ -165,7 +165,16 @@ def test_a_beat_that_covers_a_report_without_its_entry_causes_new_reports() -> N
     for ms in range(3500, 6001, 500):
         serve_proof(pod, ms - 10, pod.written()[0].sha256, PEERS)
         pod.run_round(ms)
-    assert counts_from(pod, 5500)
+        assert ms < 4500 or counts_from(pod, ms - 500)
+
+
+def test_a_nonce_that_repeats_under_one_report_extends_no_lease() -> None:
+    pod = settled()
+    for ms in (3500, 4000, 4500):
+        pod.run_round(ms, nonce=bytes(32))
+    pod.issue(4600, pod.leaf())
+    pod.run_round(5000, nonce=bytes(32))
+    assert counts_from(pod, 3500)
 
 
 def test_an_evicted_report_is_written_again_when_beats_lack_it_for_half_a_ttl() -> None:
