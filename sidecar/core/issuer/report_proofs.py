@@ -14,7 +14,7 @@ Rules:
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from itertools import chain, islice
+from itertools import islice
 
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import WriteCommand
@@ -137,5 +137,6 @@ class ReportProofs:
 
 
 def _set_fields(key: str, fields: Mapping[str, bytes]) -> tuple[WriteCommand, ...]:
-    words, size = list(chain.from_iterable(fields.items())), 2 * FIELDS_MAX
+    words: list[str | bytes] = [word for name, raw in fields.items() for word in (name, raw)]
+    size = 2 * FIELDS_MAX
     return tuple(("HSET", key, *words[at : at + size]) for at in range(0, len(words), size))
