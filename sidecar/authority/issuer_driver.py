@@ -24,6 +24,7 @@ from typing import Protocol, assert_never
 from msgspec.structs import replace
 
 from sidecar import signer
+from sidecar.authority.full_collections import FullCollections
 from sidecar.authority.peer_lanes import PeerCommand, PeerLanes
 from sidecar.authority.peer_lanes import PeerLike as PeerLike  # noqa: PLC0414
 from sidecar.authority.state_file import StateStore
@@ -138,6 +139,10 @@ class IssuerDriver:
         governance_log: The governance log, or None if none is kept.
         on_peer_status: Called with a peer and its status (`IssuerStatus.peers`) when it changes.
 
+    Attributes:
+        status: The figures for status page and metrics.
+        collections: Hears of each beat; the process runs it.
+
     Raises:
         StateError: the stored state cannot be used, or contradicts the pinned trust document.
             Nothing was published.
@@ -193,6 +198,7 @@ class IssuerDriver:
         self._events: asyncio.Queue[issuing.Event] = asyncio.Queue()
         self._saves: asyncio.Queue[Store] = asyncio.Queue()
         self._records: asyncio.Queue[Record] = asyncio.Queue()
+        self.collections = FullCollections()
         self.status = IssuerStatus(trust_version=self._issuer.trust.version)
 
     @property
@@ -290,6 +296,7 @@ class IssuerDriver:
                 self._wake = loop.call_later(delay_ms / 1000, self._events.put_nowait, due)
             case Tell() | BeatEnded():
                 self._update_status(command)
+                self.collections.on_event(command)
                 self._on_event(command)
             case _:  # pragma: no cover
                 assert_never(command)
