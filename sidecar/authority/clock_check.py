@@ -30,6 +30,7 @@ PERIOD_S = 1.0
 RETRY_PERIODS = 60  # for a peer that did not tell its time; its account may lack the permission
 CONFIRMATIONS = 3  # comparisons in a row, because a process that was paused looks the same once
 TOLERANCE_MIN_MS = 250
+SIDECARS_COMPARED = 512  # in a larger fleet, only the oldest ones of each service
 RESTATE_SHARE = 0.25  # change of the difference after which the condition gets a new text
 
 
@@ -137,7 +138,7 @@ async def watch(
             }
             by_peers = [ms for ms in offsets if ms is not None]
             skew_ms = driver.trust.body.limits.skew_max_ms
-            check.compare(driver.fleet.members, by_peers, skew_ms, clock())
+            check.compare(driver.fleet.sample(SIDECARS_COMPARED), by_peers, skew_ms, clock())
             driver.set_clock_offset(check.ahead_ms, is_right=check.is_right)
             driver.set_condition(Condition.CLOCK_OFF, check.problem)
     finally:

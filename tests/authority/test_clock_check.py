@@ -7,6 +7,7 @@ from sidecar.authority.clock_check import CONFIRMATIONS, ClockCheck
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.sync.redis_client import Peer
 from tests import builders
+from tests.core.issuer.fleet_updates import update
 
 SKEW_MS = 500
 INTERVAL_MS = 500
@@ -27,7 +28,7 @@ class Clocks:
                 builders.report_bytes(number, seq=self.looks, sent_at=now.wall - ms - 400)
                 for number, ms in enumerate(sidecars, start=1)
             ]
-            self.fleet.update([raws], now)
+            update(self.fleet, [raws], now)
             self.check.compare(self.fleet.members, peers, SKEW_MS, now)
         return self.check.problem
 

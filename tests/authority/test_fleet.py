@@ -11,6 +11,7 @@ from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
 from tests import builders
+from tests.core.issuer.fleet_updates import update
 from tests.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
@@ -21,7 +22,7 @@ def known() -> Fleet:
     made = Fleet("test", 10_000)
     epoch = Mark(seq=3, sha256="a" * 64)
     changes = {"state": "running", "epoch": epoch, "lease_ms_left": 900, "reasons": ("EG801",)}
-    made.update([[builders.report_bytes(1, **changes)]], builders.now())
+    update(made, [[builders.report_bytes(1, **changes)]], builders.now())
     return made
 
 
@@ -44,7 +45,7 @@ def test_an_old_report_is_not_shown_as_running() -> None:
 
 def test_a_sidecar_is_not_silent_because_the_authority_reads_rarely() -> None:
     rarely = known()
-    rarely.update([[builders.report_bytes(1, seq=2)]], builders.now(5000))
+    update(rarely, [[builders.report_bytes(1, seq=2)]], builders.now(5000))
     states = [fleet.rows(rarely, (), builders.now(ms))[0]["state"] for ms in (11_000, 11_001)]
     assert states == ["starting", "silent"]
 

@@ -18,6 +18,7 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.signer import FileSigner
 from tests import builders, witnesses
 from tests.audit.journals import KEY, SIGNER
+from tests.core.issuer.fleet_updates import update
 from tests.core.log.test_tlog_witness import head, proved
 from tests.witnesses import RunningWitness
 
@@ -196,7 +197,7 @@ def test_one_service_cannot_take_all_the_room(tmp_path, monkeypatch, limit):
 
 def test_the_key_of_a_log_comes_from_the_report_of_its_instance() -> None:
     fleet = Fleet("test", 10_000)
-    fleet.update([[builders.report_bytes(1), builders.report_bytes(2)]], builders.now())
+    update(fleet, [[builders.report_bytes(1), builders.report_bytes(2)]], builders.now())
     one, two = fleet.members
     name, public = one.name, bytes.fromhex(one.report.body.public)
 

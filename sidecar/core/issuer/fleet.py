@@ -9,9 +9,7 @@ Rules:
   previous one is silent. An older report that is served again replaces nothing.
 * The age of a report is measured on the boot clock of the authority from when it first saw the
   report. The date in the report is not used for that, because the sidecar's clock may be wrong.
-* A pod with an account is alive while its nonce entry changes and its report is recent. If it is
-  dropped while its report is recent, a new entry brings it back.
-* Dropped reports are remembered for some time, so that an old copy on a peer does not return them.
+* A pod with an account is alive while its nonce entry changes and its report is recent.
 * A shorter audit log, or another one of the same length, is reported as a condition: see
   `compare_logs`.
 * An instance that brings new reports through the hash of any peer keeps the leaf of its report,
@@ -21,19 +19,18 @@ Rules:
 """
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from operator import attrgetter
 
 from sidecar.core import canonical
 from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
+from sidecar.core.issuer.instances.departures import Departures
 from sidecar.core.issuer.instances.fleet_tree import FleetTree, TreeBuilder
 from sidecar.core.issuer.instances.member import Life, Member, compare_logs, is_newer
 from sidecar.core.issuer.instances.places import Places
-from sidecar.core.issuer.instances.turns import rotated
-from sidecar.core.issuer.instances.verifier import Verifier, hint_of
+from sidecar.core.issuer.instances.verifier import Verifier
 from sidecar.core.objects import report
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import OrderSet
@@ -89,6 +86,7 @@ class Fleet:
 
     Attributes:
         verifier: Verifies the reports.
+        departures: The instances that it has dropped.
         forgotten: The instances whose names on the peers the latest update has made useless.
         silent_ns: Time without anything new after which a sidecar counts as silent.
         delay_ms: How long a new report can be on the peers before an update adds it.
@@ -104,18 +102,20 @@ class Fleet:
     ) -> None:
         self.keep_ms = keep_ms
         self._keep_ns = keep_ms * NS_PER_MS
+        self._age_max_ns = max(keep_ms, REPORT_AGE_MAX_MS) * NS_PER_MS
         self.silent_ns = self._keep_ns // KEEP_TTLS
         self._members: dict[KeyId, Member] = {}
-        self._paused: dict[KeyId, Member] = {}  # dropped, but a new nonce entry brings them back
-        self._gone: dict[KeyId, Member] = {}
-        self._sorted: list[Member] | None = None
+        self._by_name: list[KeyId] | None = None
+        self._changed: dict[KeyId, None] | None = None  # since the last tree; None before the first
+        self._shrunk: dict[KeyId, str] = {}
+        self._next_drop = 0  # no instance can be dropped before this boot time
+        self.departures = Departures()
         self.verifier = Verifier(domain)
         self.forgotten: list[KeyId] = []
         self._instances_max = instances_max
         self._places, self._trees = Places(), TreeBuilder()
         self._hashed: dict[KeyId, tuple[Report, BootNs]] = {}  # the newest report in any hash
         self._unlisted: dict[str, None] = {}  # names whose reports can be removed from the peers
-        self._turn = 0
         self._new_max = new_max
         self._updated_at: BootNs | None = None
         self._refused: dict[str, None] = {}  # names that the full fleet could not take
@@ -130,14 +130,12 @@ class Fleet:
 
     def find(self, key_id: KeyId) -> Member | None:
         """Return an instance whose nonce entries count, also if it has been dropped lately."""
-        return self._members.get(key_id) or self._paused.get(key_id)
+        return self._members.get(key_id) or self.departures.paused.get(key_id)
 
-    def has_ended(self, opened: Report) -> bool:
-        """Return whether the instance of a report is gone, and the report can't bring it back."""
-        last = self._gone.get(opened.key_id)
-        if last is None or last.report.body.boot_id != opened.body.boot_id:
-            return False
-        return not is_newer(opened.body, last.report.body)
+    def sample(self, count: int) -> list[Member]:
+        """Return all instances, or about `count` of them with some of each service."""
+        keys = self._members if len(self._members) <= count else self._places.oldest(count)
+        return [self._members[key_id] for key_id in keys]
 
     @property
     def verified(self) -> int:
@@ -173,20 +171,13 @@ class Fleet:
     @property
     def members(self) -> list[Member]:
         """All instances that reported lately, sorted by name, even if beats don't cover them."""
-        if self._sorted is None:
-            self._sorted = sorted(self._members.values(), key=attrgetter("name"))
-        return list(self._sorted)
+        if self._by_name is None:
+            self._by_name = sorted(self._members, key=lambda key_id: self._members[key_id].name)
+        return list(map(self._members.__getitem__, self._by_name))
 
     def share(self, peers: int) -> int:
         """Return the number of new reports that one update verifies for each of so many peers."""
         return (self._new_max or NEW_MAX) // max(1, peers)
-
-    def update(self, answers: Iterable[Sequence[bytes]], now: Now) -> None:
-        """Add the reports in the hashes of all peers, one reply for each."""
-        # Each call starts at another place. Otherwise the end of a long reply would never be read.
-        offers = [list(map(Offer, rotated(raws, self._turn))) for raws in answers]
-        self._turn += self.share(len(offers))
-        self.take(offers, now, len(offers))
 
     def pod_share(self, peers: int) -> int:
         """Return the same for the reports of pods, if the reader verifies them before `take`."""
@@ -235,8 +226,7 @@ class Fleet:
     @property
     def shrunk_logs(self) -> str:
         """The instances whose audit log became shorter or was replaced, or an empty string."""
-        shrunk = [f"{one.name}: {one.shrunk}" for one in self._members.values() if one.shrunk]
-        return _first_of(sorted(shrunk))
+        return _first_of(sorted(self._shrunk.values()))
 
     def build_tree(self, current: Epoch, under: TrustRef, orders: OrderSet) -> FleetTree:
         """Return the tree of reports for the next beat.
@@ -249,11 +239,12 @@ class Fleet:
         self._places.roster = frozenset(current.predicate.scope.instances)
         since = (self._updated_at or 0) - self.silent_ns
         in_hash = {
-            key_id
+            key_id: None
             for key_id, (_, seen_at) in self._hashed.items()
             if seen_at >= since and not _writes_only_pod_keys(self._members[key_id].report)
         }
-        return self._trees.build(self._members.values(), in_hash, current, under, orders)
+        changed, self._changed = self._changed or (), {}
+        return self._trees.build(self._members, changed, in_hash, current, under, orders)
 
     def _merge(self, offers: Sequence[Offer], peer: int | None, budget: float, now: BootNs) -> None:
         for offer in offers:
@@ -284,28 +275,30 @@ class Fleet:
 
     def _add(self, opened: Report, peer: int | None, now: BootNs, *, in_hash: bool) -> None:
         key_id = opened.key_id
-        previous = self.find(key_id) or self._gone.get(key_id)
+        previous = self.find(key_id) or self.departures.gone.get(key_id)
         life = Life() if previous is None else previous.life
         named_at = now if previous is None else max(previous.seen_at, life.named_at)
         if previous is not None and not is_newer(opened.body, previous.report.body):
             # A new process whose clock was set back counts once the previous one is silent.
             is_same_process = opened.body.boot_id == previous.report.body.boot_id
-            if is_same_process or key_id in self._gone or now - named_at <= self.silent_ns:
+            is_gone = key_id in self.departures.gone
+            if is_same_process or is_gone or now - named_at <= self.silent_ns:
                 return
         waited_ms = 0 if in_hash else (now - named_at) // NS_PER_MS
         logs = compare_logs(previous, opened.body)
+        key_id = key_id if previous is None else previous.key_id  # one string for all tables
         new = Member(opened, key_id, now, *logs, not in_hash, life, waited_ms)
         if key_id not in self._members and not self._find_place(new, peer, now):
             return
         if previous is not None:
             self.verifier.release(previous.report)
             if previous.name != new.name:
-                self._unlisted[previous.name] = None
+                self._unlisted[previous.name] = self._by_name = None
         if not in_hash and _writes_only_pod_keys(opened):
             self._places.move_out_of_hash(opened)
             self._hashed.pop(key_id, None)
         self.verifier.hold(opened)
-        life.hint = hint_of(opened)
+        life.set_report(opened)
         self._admit(new)
 
     def _find_place(self, new: Member, peer: int | None, now: BootNs) -> bool:
@@ -315,7 +308,7 @@ class Fleet:
             key_id = self._places.find_displaced(new.report, peer, in_hash=in_hash)
             if key_id is None:
                 self._leave_out(new, peer, now)
-                self._forget(self._paused.pop(new.key_id, None))
+                self._forget(self.departures.paused.pop(new.key_id, None))
                 return False
             displaced = self._remove(key_id)
             self._leave_out(displaced, None, now)
@@ -329,46 +322,57 @@ class Fleet:
             self._refused[member.name] = None
 
     def _admit(self, member: Member) -> None:
-        self._paused.pop(member.key_id, None)
-        self._gone.pop(member.key_id, None)
+        key_id = member.key_id
+        if key_id not in self._members:
+            self.departures.remove(key_id)
+            self._by_name = None
+        if member.shrunk:
+            self._shrunk[key_id] = f"{member.name}: {member.shrunk}"
         self._unlisted.pop(member.name, None)
-        self._members[member.key_id], self._sorted = member, None
+        self._members[key_id] = member
+        self._next_drop = min(self._next_drop, self._end_of(member))
+        self._note_change(key_id)
 
     def _remove(self, key_id: KeyId) -> Member:
         self._places.remove(key_id)
         self._hashed.pop(key_id, None)
-        self._sorted = None
+        self._shrunk.pop(key_id, None)
+        self._by_name = None
+        self._note_change(key_id)
         return self._members.pop(key_id)
+
+    def _note_change(self, key_id: KeyId) -> None:
+        if self._changed is not None:
+            self._changed[key_id] = None
+            if len(self._changed) > 2 * self.instances_max:  # nobody builds trees any more
+                self._changed, self._trees = None, TreeBuilder()
 
     def _forget(self, member: Member | None) -> None:
         if member is not None:
             self.verifier.release(member.report)
             self.forgotten.append(member.key_id)
 
+    def _end_of(self, member: Member) -> int:
+        """Return the boot time after which an instance is dropped if nothing new comes."""
+        return min(member.alive_at + self._keep_ns, member.seen_at + self._age_max_ns)
+
     def _drop(self, now: BootNs) -> None:
-        since = now - self._keep_ns
-        oldest = min(since, now - REPORT_AGE_MAX_MS * NS_PER_MS)
-        for member in [
-            one
-            for one in self._members.values()
-            if one.seen_at < since and (one.life.changed_at < since or one.seen_at < oldest)
-        ]:
-            self._paused[member.key_id] = self._remove(member.key_id)
-            self._unlisted[member.name] = None
-        for member in list(self._paused.values()):
-            is_over = member.seen_at < oldest or not member.life.entry
-            if is_over or len(self._paused) > self.instances_max:
-                self._gone[member.key_id] = self._paused.pop(member.key_id)
-                self.forgotten.append(member.key_id)
-            elif member.life.changed_at >= since and self._find_place(member, None, now):
+        departures, limit = self.departures, self.instances_max
+        if now > self._next_drop:
+            ends = list(map(self._end_of, self._members.values()))
+            self._next_drop = min((end for end in ends if end >= now), default=now)
+            for key_id in [key for key, end in zip(self._members, ends, strict=True) if end < now]:
+                member = departures.paused[key_id] = self._remove(key_id)
+                self._unlisted[member.name] = None
+        self.forgotten += departures.end_pauses(now - self._age_max_ns, limit)
+        for member in list(departures.paused.values()):
+            if self._end_of(member) >= now and self._find_place(member, None, now):
                 self._admit(member)
-        self._unlisted |= dict.fromkeys(self._places.forget_silent(since))
-        for name in list(self._unlisted)[: -2 * self.instances_max]:  # if nobody takes them
+        for member in departures.forget(now - GONE_KEEPS * self._keep_ns, limit):
+            self.verifier.release(member.report)
+        self._unlisted |= dict.fromkeys(self._places.forget_silent(now - self._keep_ns))
+        for name in list(self._unlisted)[: -2 * limit]:  # if nobody takes them
             del self._unlisted[name]
-        for member in list(self._gone.values()):
-            is_over = now - member.seen_at > GONE_KEEPS * self._keep_ns
-            if is_over or len(self._gone) > self.instances_max:
-                self.verifier.release(self._gone.pop(member.key_id).report)
 
 
 def _writes_only_pod_keys(opened: Report) -> bool:

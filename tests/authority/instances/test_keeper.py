@@ -21,6 +21,7 @@ from sidecar.sync import redis_connector
 from sidecar.sync.redis_client import Peer
 from tests import builders
 from tests.builders import DAY_MS, DOMAIN, NOW
+from tests.core.issuer.fleet_updates import update
 
 KEYS = {key.key_id: key.public for key in builders.signers(Role.LOG, 2)}
 MIDNIGHT = DAY_MS - NOW % DAY_MS
@@ -57,7 +58,7 @@ class Authority:
 
     def read(self, at, *reports, replies=2):
         self.at = at
-        self.fleet.update([reports] * replies, builders.now(at))
+        update(self.fleet, [reports] * replies, builders.now(at))
         self.keeper.look()
 
     def store(self, name, size, number):

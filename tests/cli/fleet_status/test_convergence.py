@@ -24,6 +24,7 @@ from sidecar.fleet_view.instances import judge
 from tests import builders
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import Reporting, reporting
+from tests.core.issuer.fleet_updates import update
 from tests.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
@@ -51,7 +52,7 @@ def said(made: Epoch, **changes: Any) -> dict[str, Any]:
 
 def view(made: Epoch, *reports: bytes, services: tuple[str, ...] = ()) -> FleetView:
     known, now = Known("test", 10_000), clock.now()
-    known.update([reports], now)
+    update(known, [reports], now)
     instances = [judge(one, now, is_confirmed=True) for one in known.members]
     return convergence.view_fleet(instances, made, 0, services)
 

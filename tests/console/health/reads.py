@@ -9,6 +9,7 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark
 from tests import builders
 from tests.builders import NOW, now
+from tests.core.issuer.fleet_updates import update
 
 SERVING = {
     "state": "running", "lease_ms_left": 3000, "epoch": Mark(seq=1, sha256="e" * 64),
@@ -38,7 +39,7 @@ class Reads:
     def read(self, at_ms, *reports, second_peer=()):
         """Return the entries after a read of these reports."""
         replies = Replies(now(at_ms), {"p1": reports, "p2": second_peer}, {})
-        self.fleet.update(replies.by_peer.values(), replies.sent)
+        update(self.fleet, replies.by_peer.values(), replies.sent)
         instances = self.reading.add(replies, self.fleet.members)
         sightings = self.tracker.add(instances, replies.sent, self.reading.pause_ms)
         self.observation = Observation(replies.sent, sightings)

@@ -6,6 +6,7 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from tests import builders
+from tests.core.issuer.fleet_updates import update
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)
@@ -16,7 +17,7 @@ BEAT = "ab" * 32
 
 def census(*numbers: int) -> FleetTree:
     fleet = Fleet("test", 1000)
-    fleet.update([[builders.report_bytes(number) for number in numbers]], builders.now())
+    update(fleet, [[builders.report_bytes(number) for number in numbers]], builders.now())
     return fleet.build_tree(EPOCH, builders.trust_ref(TRUST), NO_HALTS)
 
 

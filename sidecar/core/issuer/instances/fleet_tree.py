@@ -10,13 +10,18 @@ Rules:
   reports only to be seen by operators.
 * If the epoch lists no instances, the beat counts none as diverged. Otherwise any pod could invent
   enough of them to stop the fleet.
+* Each beat hashes all leaves again, because all nonces change. Everything else is computed only for
+  the instances that have changed.
 """
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from hashlib import sha256
 
+from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
-from sidecar.core.issuer.instances.member import Member
+from sidecar.core.issuer.instances.member import Life, Member
 from sidecar.core.log import merkle
 from sidecar.core.objects import beat, fleet_leaves, report
 from sidecar.core.objects.epoch import Epoch
@@ -32,7 +37,7 @@ class FleetTree:
         members: The covered instances, in the order of the leaves.
         tree: All hashes, level by level, leaves first.
         summary: Summary of the fleet for the beat.
-        nonces: The nonce of each instance that has a nonce leaf, in the order of the leaves.
+        entries: The nonce entry of each instance that has a nonce leaf, in the same order.
         index: The place of each instance that has a nonce leaf, by name. It is the same object
             as in the previous tree if no place has changed.
         diverged: Number of instances with another epoch or trust document, with or without roster.
@@ -41,9 +46,15 @@ class FleetTree:
     members: tuple[Member, ...]
     tree: Sequence[Sequence[bytes]]
     summary: beat.FleetSummary
-    nonces: Mapping[KeyId, bytes]
+    entries: Sequence[bytes]
     index: Mapping[str, int]
     diverged: int
+
+    @property
+    def nonces(self) -> dict[KeyId, bytes]:
+        """The nonce in each nonce leaf."""
+        pairs = zip(self.members, self.entries, strict=False)
+        return {one.key_id: entry[fleet_leaves.HINT_BYTES :] for one, entry in pairs}
 
     def proofs(self, beat_sha256: str) -> list[tuple[str, bytes]]:
         """Return the name of each instance without a nonce leaf, with the proof of its report.
@@ -51,7 +62,7 @@ class FleetTree:
         Args:
             beat_sha256: Digest of the beat that contains `summary`, in hex.
         """
-        if len(self.nonces) == len(self.members):
+        if len(self.entries) == len(self.members):
             return []
         # Formatted here for speed, because a beat may need a thousand proofs. A test checks that
         # `canonical.dump(report.Proof(...))` returns the same bytes.
@@ -62,7 +73,7 @@ class FleetTree:
                 f'{{"beat":"{beat_sha256}","index":{index},"path":[{_path(words, index)}],'
                 f'"report":"{member.report.sha256}"}}'.encode(),
             )
-            for index, member in enumerate(self.members[len(self.nonces) :], len(self.nonces))
+            for index, member in enumerate(self.members[len(self.entries) :], len(self.entries))
         ]
 
     def groups(self) -> list[bytes]:
@@ -77,7 +88,7 @@ class FleetTree:
         leaves, size = self.tree[0], fleet_leaves.GROUP_LEAVES
         return [
             b"".join(leaves[number * size : (number + 1) * size]) + paths[number]
-            for number in range(fleet_leaves.group_count(len(self.nonces)))
+            for number in range(fleet_leaves.group_count(len(self.entries)))
         ]
 
 
@@ -85,13 +96,20 @@ class TreeBuilder:
     """Builds the trees of one authority, and remembers the places of the nonce leaves."""
 
     def __init__(self) -> None:
-        self._places: list[KeyId] = []
-        self._names: list[str] = []
-        self._index: Mapping[str, int] = {}
+        self._first: list[Member] = []  # the instances with a nonce leaf, each in its place
+        self._lives: list[Life] = []  # theirs
+        self._places: dict[KeyId, int] = {}
+        self._index: dict[str, int] = {}
+        self._index_copy: Mapping[str, int] | None = None  # None if `_index` has changed
+        self._others: dict[KeyId, Member] = {}
+        self._versions: Counter[tuple[Mark | None, TrustRef]] = Counter()  # of all covered reports
+        self._roster: frozenset[str] | None = None
+        self._halted: set[str] = set()
 
     def build(
         self,
-        members: Iterable[Member],
+        members: Mapping[KeyId, Member],
+        changed: Iterable[KeyId],
         without_nonce: Collection[KeyId],
         current: Epoch,
         under: TrustRef,
@@ -101,6 +119,7 @@ class TreeBuilder:
 
         Args:
             members: All instances.
+            changed: Those that were added, replaced or removed since the last call.
             without_nonce: Those that get the leaf of their report although they write entries.
             current: The epoch that the beat names.
             under: The trust document that the beat names.
@@ -110,49 +129,78 @@ class TreeBuilder:
         halted = {
             order.body.scope.value for order in orders.active if order.body.scope.kind == "instance"
         }
-        with_nonce: dict[KeyId, Member] = {}
-        others: list[Member] = []
-        for one in members:
-            if one.name in halted or (roster and one.key_id not in roster) or not one.has_follower:
-                continue
-            if one.life.entry and one.key_id not in without_nonce:
-                with_nonce[one.key_id] = one
-            else:
-                others.append(one)
-        first = self._place(with_nonce)
-        others.sort(key=lambda one: one.name)
-        leaf_hash, start = merkle.leaf_hash, fleet_leaves.HINT_BYTES
-        nonces = [one.life.entry[start:] for one in first]
-        leaves = [leaf_hash(a.leaf_start + b) for a, b in zip(first, nonces, strict=True)]
+        if (roster, halted) != (self._roster, self._halted):
+            self._roster, self._halted = roster, halted
+            changed = [*members, *self._places]
+        self._update(members, [*changed, *self._others, *without_nonce], without_nonce)
+        others = sorted(self._others.values(), key=lambda one: one.name)
+        entries, start = [life.entry for life in self._lives], fleet_leaves.HINT_BYTES
+        # The same as `fleet_leaves.leaf_hash`, without two calls for each instance.
+        leaves = [sha256(life.leaf_start + life.entry[start:]).digest() for life in self._lives]
         leaves += [report.leaf_hash(one.report.sha256) for one in others]
-        ordered, tree = (*first, *others), merkle.levels(leaves)
+        ordered, tree = (*self._first, *others), merkle.levels(leaves)
         epoch = Mark(seq=current.seq, sha256=current.sha256)
-        bodies = [one.report.body for one in ordered]
-        diverged = sum([body.epoch != epoch or body.trust != under for body in bodies])
+        diverged = len(ordered) - self._versions[epoch, under]
         summary = beat.FleetSummary(
             root=(tree[-1][0] if ordered else merkle.EMPTY_ROOT).hex(),
             size=len(ordered),
             expected=len(roster) or len(ordered),
             diverged=diverged if roster else 0,
         )
-        used = dict(zip(self._places, nonces, strict=True))
-        return FleetTree(ordered, tree, summary, used, self._index, diverged)
+        if self._index_copy is None:
+            self._index_copy = self._index.copy()
+        return FleetTree(ordered, tree, summary, entries, self._index_copy, diverged)
 
-    def _place(self, wanted: Mapping[KeyId, Member]) -> list[Member]:
-        """Return the instances in the order of their leaves."""
-        placed = set(self._places)
-        if wanted.keys() != placed:
-            # New instances are added first, so that they are the ones that fill the gaps.
-            places = [*self._places, *(key_id for key_id in wanted if key_id not in placed)]
-            for index in reversed(range(len(self._places))):
-                if places[index] not in wanted:
-                    places[index] = places[-1]
-                    places.pop()
-            self._places = places
-        ordered = list(map(wanted.__getitem__, self._places))
-        if (names := [one.name for one in ordered]) != self._names:
-            self._names, self._index = names, dict(zip(names, range(len(names)), strict=True))
-        return ordered
+    def _update(
+        self, members: Mapping[KeyId, Member], keys: Iterable[KeyId], without: Collection[KeyId]
+    ) -> None:
+        gaps = []
+        for key_id in dict.fromkeys(keys):
+            at = self._places.get(key_id)
+            self._count(self._others.pop(key_id, None) if at is None else self._first[at], -1)
+            member = members.get(key_id)
+            if member is not None and self._is_covered(member):
+                self._count(member, 1)
+                if member.life.entry and key_id not in without:
+                    self._place(member, len(self._first) if at is None else at)
+                    continue
+                self._others[key_id] = member
+            if at is not None:
+                gaps.append(at)
+        # New instances were added at the end, so they are the ones that fill the gaps.
+        for at in sorted(gaps, reverse=True):
+            if at < len(self._first) - 1:
+                self._place(self._first[-1], at)
+            else:
+                self._unplace(at)
+            del self._first[-1], self._lives[-1]
+
+    def _is_covered(self, member: Member) -> bool:
+        return (
+            member.name not in self._halted
+            and (not self._roster or member.key_id in self._roster)
+            and report_counters.has_follower(member.report.body.counters)
+        )
+
+    def _count(self, member: Member | None, step: int) -> None:
+        if member is not None:
+            versions = member.report.body.epoch, member.report.body.trust
+            self._versions[versions] += step
+            if not self._versions[versions]:
+                del self._versions[versions]
+
+    def _place(self, member: Member, at: int) -> None:
+        if self._places.get(member.key_id) != at or self._first[at].name != member.name:
+            if at < len(self._first):
+                self._unplace(at)
+            self._places[member.key_id] = self._index[member.name] = at
+            self._index_copy = None
+        self._first[at : at + 1], self._lives[at : at + 1] = [member], [member.life]
+
+    def _unplace(self, at: int) -> None:
+        del self._places[self._first[at].key_id]
+        self._index.pop(self._first[at].name, None)
+        self._index_copy = None
 
 
 def _path(words: Sequence[Sequence[str]], index: int) -> str:

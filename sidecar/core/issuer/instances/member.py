@@ -2,9 +2,10 @@
 
 from dataclasses import dataclass, field
 
-from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs
+from sidecar.core.issuer.instances.verifier import hint_of
+from sidecar.core.log import merkle
 from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.report import AuditHead, Report, ReportBody
 
@@ -17,6 +18,7 @@ class Life:
 
     Attributes:
         hint: How an entry begins that names the newest verified report.
+        leaf_start: The bytes that are hashed for a leaf with that report, before the nonce.
         entry: The entry whose nonce goes into the next leaf; empty if there has been none.
         changed_at: When an entry was last seen to change. The first one on a peer is no change,
             because the pod may have ended long ago.
@@ -25,10 +27,16 @@ class Life:
     """
 
     hint: bytes = b""
+    leaf_start: bytes = b""
     entry: bytes = b""
     changed_at: BootNs = NEVER
     named_at: BootNs = NEVER
     read_at: BootNs = NEVER
+
+    def set_report(self, report: Report) -> None:
+        """Take the newest verified report."""
+        self.hint = hint_of(report)
+        self.leaf_start = merkle.LEAF + fleet_leaves.LEAF_PREFIX + bytes.fromhex(report.sha256)
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,9 +53,6 @@ class Member:
             service. Reports in the hash can say any service.
         life: Its nonce entries. All reports of an instance share this object.
         waited_ms: How long the report of a pod can have been on the peers before `seen_at`.
-        name: Name of the instance.
-        leaf_start: The bytes of its nonce leaf before the nonce.
-        has_follower: Whether it can get a lease at all.
     """
 
     report: Report
@@ -58,16 +63,11 @@ class Member:
     has_account: bool = False
     life: Life = field(default_factory=Life, compare=False)
     waited_ms: int = 0
-    # Each beat needs these for each instance, so they are computed only once.
-    name: str = field(init=False)
-    leaf_start: bytes = field(init=False)
-    has_follower: bool = field(init=False)
 
-    def __post_init__(self) -> None:
-        body, digest = self.report.body, bytes.fromhex(self.report.sha256)
-        object.__setattr__(self, "name", body.instance)
-        object.__setattr__(self, "leaf_start", fleet_leaves.LEAF_PREFIX + digest)
-        object.__setattr__(self, "has_follower", report_counters.has_follower(body.counters))
+    @property
+    def name(self) -> str:
+        """Name of the instance."""
+        return self.report.body.instance
 
     @property
     def alive_at(self) -> BootNs:

@@ -14,6 +14,7 @@ Rules:
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from itertools import islice
 
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import BootNs
@@ -60,6 +61,11 @@ class Places:
     def in_hash(self) -> int:
         """The number of instances that have their place because of a report in the hash."""
         return self._in_hash
+
+    def oldest(self, count: int) -> list[KeyId]:
+        """Return about so many instances: equally many of each service, those known longest."""
+        each = max(2, count // max(1, len(self._groups)))
+        return [key_id for group in self._groups.values() for key_id in islice(group, each)]
 
     def is_left_out(self, key_id: KeyId) -> bool:
         """Return whether an instance waits for a place."""

@@ -50,7 +50,8 @@ class NonceReads:
             pods = peer.known.in_turn()
             for earlier in () if reads_all else peers[:number]:
                 known = earlier.known.by_instance
-                pods = [pod for pod in pods if pod.key_id not in known]
+                is_same = not pods or peer.known.by_instance.keys() <= known.keys()
+                pods = [] if is_same else [pod for pod in pods if pod.key_id not in known]
             self._queues[peer] = in_fair_order(pods, _last_read) if is_behind else list(pods)
 
     @property

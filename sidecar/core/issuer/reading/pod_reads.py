@@ -200,7 +200,7 @@ class PodReads:
             return
         if member is not None:
             self._bind(keys, report, member, entry, now)
-        elif self._fleet.has_ended(report):
+        elif self._fleet.departures.has_ended(report):
             self.search.remove((keys.report, keys.nonce))
         else:
             self._postpone(keys)

@@ -1,7 +1,9 @@
 """The places of nonce leaves, and the index on the peers."""
 
 from sidecar.core.issuer.events import WritePeer
-from sidecar.core.objects import halt
+from sidecar.core.issuer.instances.fleet_tree import FleetTree
+from sidecar.core.log import merkle
+from sidecar.core.objects import fleet_leaves, halt
 from sidecar.core.peers import redis_keys
 from tests import builders
 from tests.core.issuer_pods import Pod, start_pods
@@ -54,3 +56,25 @@ def test_a_process_removes_the_index_only_after_it_has_signed() -> None:
     assert "earlier" in peer.hashes[key]
     assert pod.is_covered(world.must_beat())
     assert list(peer.hashes[key]) == [pod.name]
+
+
+def test_groups_are_those_that_the_format_defines() -> None:
+    for size in (1, 16, 17, 33, 80, 113):
+        levels = merkle.levels([bytes([number]) * 32 for number in range(size)])
+        tree = FleetTree((), levels, None, [b""] * size, {}, 0)
+        numbers = range(fleet_leaves.group_count(size))
+        assert tree.groups() == [fleet_leaves.encode_group(levels, number) for number in numbers]
+
+
+def test_the_count_of_diverged_pods_follows_their_reports_and_their_end() -> None:
+    world = World()
+    current = {"epoch": world.here, "trust": builders.trust_ref(TRUST)}
+    pods, counts = [Pod(world, number).write(epoch=None) for number in range(1, 5)], []
+    for pause_ms, living in ((0, []), (0, pods[1:2]), (30_000, pods[1::2])):
+        world.ms += pause_ms
+        for pod in living:
+            pod.write(**current)
+        made = world.must_beat()
+        assert all(pod.is_covered(made) for pod in living)
+        counts.append((made.body.fleet.size, world.issuer.tree.diverged))
+    assert counts == [(4, 4), (4, 3), (2, 0)]

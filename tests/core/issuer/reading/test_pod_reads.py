@@ -260,3 +260,14 @@ def test_a_refused_scan_is_no_fault() -> None:
     assert world.must_beat().body.fleet.size == 1
     assert world.told() == [Condition.EPOCH_ADOPTED]
     assert (world.issuer.reports.refused, world.issuer.reports.is_complete) == ([*PEERS], True)
+
+
+def test_a_few_invalid_reports_do_not_cost_new_pods_of_the_service_their_reports(monkeypatch):
+    """A pod writes its report only every 30 seconds."""
+    monkeypatch.setattr(pod_search, "SHORT_QUEUE", 6)
+    world = World()
+    put(world, PodKeys(DOMAIN, "chat", "0" * 32).report, b"x")
+    world.must_beat()
+    pods = start_pods(world, range(1, 21))
+    made = world.must_beat()
+    assert all(pod.is_covered(made) for pod in pods)
