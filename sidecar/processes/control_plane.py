@@ -21,7 +21,7 @@ from sidecar.config.read import Loaded
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.follower.events import LocalStatus
+from sidecar.core.follower.delivery.local_status import Details, LocalStatus
 from sidecar.core.follower.reports import Identity
 from sidecar.core.log import checkpoint
 from sidecar.core.objects.trust import Trust
@@ -139,15 +139,18 @@ class ControlPlane:
 
     def local_status(self) -> LocalStatus:
         """Return what the follower reports about other parts."""
-        newest = self.parts.audit_log.sequencer.checkpoint
-        status = self.gate_report.complete(
-            follower.local_status(self.parts.metrics, newest),
-            self.data_plane.worker_faults(),
-            [sink.name for sink in self.sinks.sinks if sink.behind],
-        )
+        workers = self.data_plane.worker_faults()
+        return self.gate_report.status(workers, self._late_sinks(), self._report_details)
+
+    def _report_details(self) -> Details:
+        own_log = self.parts.audit_log
+        counters = self.gate_report.counters(self.data_plane.worker_faults(), self._late_sinks())
         mirror = {"mirror": 1} if self.parts.config.proxy.mirror else {}
-        digest_key = self.parts.audit_log.key_counters
-        return replace(status, counters={**status.counters, **mirror, **digest_key})
+        head = follower.audit_head(own_log.sequencer.checkpoint)
+        return {**counters, **mirror, **own_log.key_counters}, head
+
+    def _late_sinks(self) -> list[str]:
+        return [sink.name for sink in self.sinks.sinks if sink.behind]
 
     def render_metrics(self, accept: str) -> tuple[bytes, str]:
         """Return the response to /metrics and its media type."""

@@ -35,10 +35,7 @@ from sidecar.sync.marks_file import MarksStore
 from sidecar.sync.redis_client import Peer
 from sidecar.sync.server_check import check_server
 from sidecar.sync.witness_client import WitnessClient, open_session
-from sidecar.telemetry import aggregation
 from sidecar.telemetry.logs import PEER, Log
-from sidecar.telemetry.metrics import Metrics
-from sidecar.telemetry.series import Counter
 
 if TYPE_CHECKING:
     from aiohttp import ClientSession
@@ -226,19 +223,8 @@ def identity(config: SidecarConfig, key: FileSigner) -> Identity:
     )
 
 
-def local_status(metrics: Metrics, checkpoint: Checkpoint | None) -> LocalStatus:
-    """Return what other parts contribute to reports: finished requests and the newest checkpoint.
-
-    Args:
-        metrics: Counts requests by result.
-        checkpoint: Newest checkpoint of the log of this process, or None.
-    """
-    requests = aggregation.aggregate(metrics.requests, metrics.others())
-    assert isinstance(requests, Counter), "as the one that was given"
-    counters = {labels[0].replace("_", "-"): count for labels, count in requests.values.items()}
+def audit_head(checkpoint: Checkpoint | None) -> AuditHead | None:
+    """Return the newest checkpoint of the log of this process in the form of a report."""
     if checkpoint is None:
-        return LocalStatus(counters)
-    return LocalStatus(
-        counters,
-        AuditHead(origin=checkpoint.origin, size=checkpoint.size, root=checkpoint.root.hex()),
-    )
+        return None
+    return AuditHead(origin=checkpoint.origin, size=checkpoint.size, root=checkpoint.root.hex())
