@@ -25,7 +25,6 @@ from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.processes.parts.cosignatures import CosignatureCollector
-from sidecar.processes.parts.network import open_peers
 from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
 from sidecar.processes.trust_file import TrustFileWatch
 from sidecar.randomness import fresh_bytes
@@ -128,15 +127,16 @@ def open_driver(
 def open_remote_checkpoints(
     config: SidecarConfig,
     trust: Trust,
+    peers: Mapping[PeerId, Peer],
     identity: Identity,
     logs: Mapping[str, Path],
     gate: Gate,
     log: Log,
 ) -> RemoteCheckpoints:
-    """Connect to the peers and witnesses that remember the checkpoints of the given logs."""
+    """Return the peers and witnesses that remember the checkpoints of the given logs."""
     public = PublicKey(bytes.fromhex(identity.public))
     checkpoints = PeerCheckpoints(
-        logs, public, trust.domain, open_peers(config.sync.peers, config.sync.timeout_ms),
+        logs, public, trust.domain, peers,
         keys_on=lambda peer: identity.pod_keys(trust.domain, peer),
         place_hold=gate.place_hold, log=log, draw=fresh_bytes,
         period_s=config.audit.checkpoint_period_ms / 1000,
