@@ -96,14 +96,6 @@ class GateReport:
             )
         return self._status
 
-    def complete(
-        self, status: LocalStatus, workers: WorkerFaults, late_sinks: Sequence[str]
-    ) -> LocalStatus:
-        """Return `status` with the checkpoint of another status."""
-        found = self.status(workers, late_sinks, lambda: ({}, None))
-        counters = self.counters(workers, late_sinks)
-        return LocalStatus(counters, status.audit, found.holds, found.traffic, found.problems)
-
     def counters(self, workers: WorkerFaults, late_sinks: Sequence[str]) -> dict[str, int]:
         """Return the figures about the gate for a report."""
         now, watch = self._clock().boot, self._observer.diagnosis.watch
