@@ -291,9 +291,9 @@ def _stalled(history: History, at: int) -> bool:
 
 
 def c8_a_wrong_reply_ends_its_connection(history: History) -> Iterator[str]:
-    """C8."""
+    """C8. Batches overlap, so a few may have been sent before the wrong reply has arrived."""
     for wrong in history.tampered:
-        if wrong["later"] > wrong["limit"]:
+        if wrong["later"] > wrong["limit"] + 3:
             yield (
                 f"{wrong['process']} took a reply of another request ({wrong['how']}, peer "
                 f"{wrong['peer']}) and went on for {wrong['later']} more"

@@ -304,8 +304,8 @@ def test_c7_a_sidecar_that_never_permitted() -> None:
 
 def test_c8_a_reply_of_another_request_that_was_accepted() -> None:
     told = plain()
-    wrong = {"process": "s1", "peer": "p1", "how": "swap", "limit": 0, "later": 0}
+    wrong = {"process": "s1", "peer": "p1", "how": "swap", "limit": 0, "later": 3}
     told.tampered = [wrong]
     assert broken(told) == set()
-    wrong["later"] = 1
+    wrong["later"] = 4
     assert broken(told) == {"C8"}

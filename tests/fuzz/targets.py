@@ -96,7 +96,7 @@ FENCE = (
 RESP = (
     b"$", b"*", b"+", b"-", b":", b"\r\n", b"\r", b"\n", b"0", b"1", b"2", b"-1", b"4096", b"4097",
     b"9999999999", b"$-1\r\n", b"*0\r\n", b"+OK\r\n", b"-NOAUTH x\r\n", b":1\r\n", b"ab",
-    b"%", b"_", b"#", b"\xff",
+    b"%", b"_", b">", b"#", b"\xff",
 )  # fmt: skip
 
 
@@ -186,6 +186,8 @@ RESP_SEEDS = (
     b"+OK\r\n$3\r\nabc\r\n",
     b"*3\r\n$1\r\na\r\n:-5\r\n$-1\r\n",
     b"*-1\r\n*0\r\n-WRONGTYPE x\r\n",
+    b"_\r\n>3\r\n$7\r\nmessage\r\n$1\r\nc\r\n$2\r\nab\r\n:1\r\n",
+    b">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n",
 )
 SCAN_REPLY = b"*2\r\n$1\r\n0\r\n*2\r\n$9\r\ntoo long!\r\n-NOPERM x\r\n"
 DIRECTIVES = b'# a\nserver {\n  location /a { set $b "${c} \\" }"; }\n  respond `d` {\n  }\n}\n'
