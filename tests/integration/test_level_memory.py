@@ -56,7 +56,7 @@ async def blocks_after(world: World, beats: int) -> int:
     for number in range(beats):
         if number % BEATS_PER_EPOCH == 0:
             hand.put_epoch(routes=world.routes)
-            hand.clients[hand.seq % 3].client_kill_filter(_type="normal", skipme=True)
+            hand.clients[hand.seq % 3].client_kill_filter(_type="pubsub", skipme=True)
         hand.pulse()
         hand.clients[0].publish(redis_keys.push_channel(hand.trust.domain), b"")
         await until_beat_is_used(world)
