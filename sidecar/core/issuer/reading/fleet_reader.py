@@ -45,6 +45,7 @@ BATCHES_MAX = 512  # of one lane in one read
 SEARCH_BATCHES = 2  # of the search for pods before a beat: one page, and the first new reports
 SEARCH_PERIOD_MS = 1000  # a pass of several pages begins this often, on one peer in turn
 BURST_NAMES = 64  # while a pass finds so many new names, all peers are searched in each read
+BURST_READS = 12  # for so many reads in a row, new pods get all the time between beats
 READS_FOR_ALL_MAX = 16  # so that no flood lets a pod that has ended pass for a slow one
 FIRST_ROUND = 1 << 40  # above the numbers of an issuer's other steps
 JUNK_TOLD_MS = 60_000  # the condition lasts this long, so that it is not logged for each beat
@@ -108,7 +109,7 @@ class FleetReader:
         self._between_beats: dict[int, _Task] = {}  # the batches for which no read waits
         self._nonces = NonceReads((), BootNs(0), is_behind=False, reads_all=False)
         self._source: PeerId | None = None  # the peer whose turn it was to serve the nonces
-        self._searches = self._searched_at = 0
+        self._searches = self._searched_at = self._busy_reads = 0
         self._round = FIRST_ROUND
         self._reads = 0
         self._began = BootNs(0)
@@ -204,14 +205,17 @@ class FleetReader:
     def go_on(self, now: Now) -> list[AskPeer]:
         """Return the first batches of the work between beats: searching and verifying.
 
-        The work takes at most half of an interval, and ends before the next beat is due. If beats
-        are late, it still gets a little time, because otherwise all reports would become too old.
+        The work ends before the next beat is due. It takes at most half of an interval, except at
+        the beginning of a burst of new pods. If beats are late, it still gets a little time,
+        because otherwise all reports would become too old.
         """
         eighth_ns, asks = self._interval_ms * NS_PER_MS // 8, []
         before_next = max(self._began + 7 * eighth_ns, now.boot + eighth_ns)
+        self._busy_reads = self._busy_reads + 1 if self.unread else 0
+        eighths = 8 if 0 < self._busy_reads <= BURST_READS else 4
         for task in (reads.pod_search for reads in self._asked.values()):
             task.sent, task.sent_max = 0, BATCHES_MAX
-            task.until = min(now.boot + 4 * eighth_ns, before_next)
+            task.until = min(now.boot + eighths * eighth_ns, before_next)
             if not task.is_waiting:
                 asks += self._start(task, self._between_beats)
         return asks
