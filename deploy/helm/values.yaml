@@ -54,7 +54,8 @@ authorities:
   storage: {size: 1Gi, className: ""}
   resources:
     requests: {cpu: 50m, memory: 64Mi}
-    limits: {memory: 256Mi}
+    # Room for a full fleet, which a stolen pod can also invent; see docs/authorities.md.
+    limits: {memory: 1Gi}
   nodeSelector: {}
   tolerations: []
   priorityClassName: ""

@@ -59,7 +59,7 @@ spec:
             seccompProfile: {type: RuntimeDefault}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
-            limits: {memory: 256Mi}
+            limits: {memory: 1Gi}
           volumeMounts:
             - {name: config, mountPath: /etc/epochgate/config, readOnly: true}
             - {name: trust, mountPath: /etc/epochgate/trust, readOnly: true}

@@ -17,7 +17,7 @@ Source: C2SP tlog-witness.
 """
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from weakref import WeakValueDictionary
@@ -40,20 +40,20 @@ MS_PER_S = 1000
 _TEXT = "text/plain"
 
 
-def log_key(origin: str, domain: str, members: Iterable[Member]) -> PublicKey | None:
+def log_key(origin: str, domain: str, find: Callable[[str], Member | None]) -> PublicKey | None:
     """Return the key of the instance that a log belongs to, or None if no such instance reports.
 
     Args:
         origin: Name of a log.
         domain: Name of the domain.
-        members: The instances that report. Their names end with the IDs of their keys, so no
-            instance can use the name of another.
+        find: Returns the reporting instance with a name. Names end with the IDs of their keys, so
+            no instance can use the name of another.
     """
     match = AUDIT_LOG.fullmatch(origin)
     if match is None or match["domain"] != domain:
         return None
-    keys = (member.report.body.public for member in members if member.name == match["instance"])
-    return next((PublicKey(bytes.fromhex(public)) for public in keys), None)
+    member = find(match["instance"])
+    return None if member is None else PublicKey(bytes.fromhex(member.report.body.public))
 
 
 class WitnessServer:

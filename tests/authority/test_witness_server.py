@@ -202,7 +202,7 @@ def test_the_key_of_a_log_comes_from_the_report_of_its_instance() -> None:
     name, public = one.name, bytes.fromhex(one.report.body.public)
 
     def known(origin: str, domain: str = "test") -> bytes | None:
-        return witness_server.log_key(origin, domain, fleet.members)
+        return witness_server.log_key(origin, domain, fleet.named)
 
     for suffix in ("", "-follower", "-worker-0", "-worker-63"):
         assert known(f"epochgate/test/{name}{suffix}") == public

@@ -46,6 +46,7 @@ POD_SHARES = 8  # times as many reports of pods, most of which are verified betw
 KEEP_TTLS = 5  # a sidecar is dropped after this many lifetimes of a beat without anything new
 KEEP_MIN_MS = 10_000  # but not before this time
 GONE_KEEPS = 10  # and remembered for this many times as long, which outlasts its report on a peer
+GONE_MAX = 8192  # instances that are remembered in that way
 REPORT_AGE_MAX_MS = 60_000  # nonce entries are not signed, so they keep a sidecar only this long
 NAMES_TOLD = 8  # in the text of a condition
 
@@ -106,6 +107,7 @@ class Fleet:
         self.silent_ns = self._keep_ns // KEEP_TTLS
         self._members: dict[KeyId, Member] = {}
         self._by_name: list[KeyId] | None = None
+        self._keys: dict[str, KeyId] = {}  # by the name of the instance
         self._changed: dict[KeyId, None] | None = None  # since the last tree; None before the first
         self._shrunk: dict[KeyId, str] = {}
         self._next_drop = 0  # no instance can be dropped before this boot time
@@ -131,6 +133,10 @@ class Fleet:
     def find(self, key_id: KeyId) -> Member | None:
         """Return an instance whose nonce entries count, also if it has been dropped lately."""
         return self._members.get(key_id) or self.departures.paused.get(key_id)
+
+    def named(self, name: str) -> Member | None:
+        """Return the instance with a name, or None."""
+        return self._members.get(self._keys[name]) if name in self._keys else None
 
     def sample(self, count: int) -> list[Member]:
         """Return all instances, or about `count` of them with some of each service."""
@@ -294,6 +300,7 @@ class Fleet:
             self.verifier.release(previous.report)
             if previous.name != new.name:
                 self._unlisted[previous.name] = self._by_name = None
+                self._keys.pop(previous.name, None)
         if not in_hash and _writes_only_pod_keys(opened):
             self._places.move_out_of_hash(opened)
             self._hashed.pop(key_id, None)
@@ -329,7 +336,7 @@ class Fleet:
         if member.shrunk:
             self._shrunk[key_id] = f"{member.name}: {member.shrunk}"
         self._unlisted.pop(member.name, None)
-        self._members[key_id] = member
+        self._members[key_id], self._keys[member.name] = member, key_id
         self._next_drop = min(self._next_drop, self._end_of(member))
         self._note_change(key_id)
 
@@ -337,6 +344,7 @@ class Fleet:
         self._places.remove(key_id)
         self._hashed.pop(key_id, None)
         self._shrunk.pop(key_id, None)
+        self._keys.pop(self._members[key_id].name, None)
         self._by_name = None
         self._note_change(key_id)
         return self._members.pop(key_id)
@@ -364,11 +372,12 @@ class Fleet:
             for key_id in [key for key, end in zip(self._members, ends, strict=True) if end < now]:
                 member = departures.paused[key_id] = self._remove(key_id)
                 self._unlisted[member.name] = None
-        self.forgotten += departures.end_pauses(now - self._age_max_ns, limit)
+        room = limit - len(self._members)
+        self.forgotten += departures.end_pauses(now - self._age_max_ns, room)
         for member in list(departures.paused.values()):
             if self._end_of(member) >= now and self._find_place(member, None, now):
                 self._admit(member)
-        for member in departures.forget(now - GONE_KEEPS * self._keep_ns, limit):
+        for member in departures.forget(now - GONE_KEEPS * self._keep_ns, min(limit, GONE_MAX)):
             self.verifier.release(member.report)
         self._unlisted |= dict.fromkeys(self._places.forget_silent(now - self._keep_ns))
         for name in list(self._unlisted)[: -2 * limit]:  # if nobody takes them

@@ -42,4 +42,4 @@ def _find_key(driver: IssuerDriver, origin: str) -> PublicKey | None:
     for key, public in trust.keys[Role.LOG].items():
         if generation and origin == governance.origin(trust.domain, key, generation):
             return public
-    return witness_server.log_key(origin, trust.domain, driver.fleet.members)
+    return witness_server.log_key(origin, trust.domain, driver.fleet.named)
