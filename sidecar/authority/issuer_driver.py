@@ -16,7 +16,7 @@ Rules:
 import asyncio
 import os
 import socket
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 from typing import Protocol, assert_never
@@ -207,9 +207,9 @@ class IssuerDriver:
         return self._issuer.fleet
 
     @property
-    def covered_instances(self) -> frozenset[str]:
+    def covered_instances(self) -> Container[str]:
         """Names of the instances that the latest beat covers."""
-        return frozenset(member.name for member in self._issuer.covered)
+        return () if self._issuer.tree is None else self._issuer.tree
 
     @property
     def trust(self) -> Trust:

@@ -378,7 +378,8 @@ async def test_reports_are_covered_and_their_proofs_published(
         ended = await replica.beat()
         assert (ended.fleet.size, ended.fleet.diverged) == (20, 0)
         assert replica.publisher.status.reports_verified == 20
-        assert replica.publisher.covered_instances == set(names)
+        assert all(name in replica.publisher.covered_instances for name in names)
+        assert "other" not in replica.publisher.covered_instances
     for server in valkeys:
         beat = beat_on(server, trust)
         for name, made in zip(names, reports, strict=True):

@@ -41,6 +41,7 @@ class FleetTree:
         index: The place of each instance that has a nonce leaf, by name. It is the same object
             as in the previous tree if no place has changed.
         diverged: Number of instances with another epoch or trust document, with or without roster.
+        other_names: Names of the instances that have the leaf of their report.
     """
 
     members: tuple[Member, ...]
@@ -49,6 +50,10 @@ class FleetTree:
     entries: Sequence[bytes]
     index: Mapping[str, int]
     diverged: int
+    other_names: frozenset[str] = frozenset()
+
+    def __contains__(self, name: object) -> bool:
+        return name in self.index or name in self.other_names
 
     @property
     def nonces(self) -> dict[KeyId, bytes]:
@@ -149,7 +154,8 @@ class TreeBuilder:
         )
         if self._index_copy is None:
             self._index_copy = self._index.copy()
-        return FleetTree(ordered, tree, summary, entries, self._index_copy, diverged)
+        names = frozenset(one.name for one in others)
+        return FleetTree(ordered, tree, summary, entries, self._index_copy, diverged, names)
 
     def _update(
         self, members: Mapping[KeyId, Member], keys: Iterable[KeyId], without: Collection[KeyId]
