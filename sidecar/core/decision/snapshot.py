@@ -148,7 +148,9 @@ class Snapshot:
         )  # fmt: skip
 
     def with_holds(self, *holds: Hold) -> "Snapshot":
-        """Return a copy of this snapshot with more holds."""
+        """Return this snapshot with more holds."""
+        if not holds and not self.holds:
+            return self
         return replace(self, holds=hardest_first((*self.holds, *holds)))
 
     def reasons(self, now: Now) -> tuple[Reason, ...]:

@@ -36,6 +36,9 @@ class Diagnosis:
         watch = self.watch
         watch.update(read, now)
         for authority in watch.authorities:
+            has_problem = authority.state is AuthorityState.SILENT or authority.is_clock_wrong
+            if not has_problem and not self._logged_at:
+                continue
             if authority.state in (AuthorityState.UP, AuthorityState.SILENT):
                 problem = problems.describe_silence(authority, watch)
                 self._report(logs.AUTHORITY_STATE, authority, problem, now)
