@@ -34,6 +34,7 @@ from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.signer import Signer
 
 LOOK_S = 0.5
+LOOK_INSTANCES = 8192  # a larger fleet is looked at less often, because each look walks all of it
 CHECKPOINTS_S = 1.0
 PEER_TIMEOUT_MS = 700  # two reads fit into LAST_READ_S, also if a peer is silent
 LAST_READ_S, LAST_WRITE_S = 1.5, 3.0  # the longest delays of a clean stop
@@ -102,7 +103,7 @@ class InstanceKeeper:
             tasks.create_task(self._repeat(self.read_checkpoints, lambda: CHECKPOINTS_S))
             tasks.create_task(self._repeat(self.write, lambda: self.write_period_s))
             while True:
-                await asyncio.sleep(LOOK_S)
+                await asyncio.sleep(LOOK_S * max(1, len(self._present) / LOOK_INSTANCES))
                 with self._as_condition():
                     self.look()
 
