@@ -26,7 +26,8 @@ from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.sync.redis_connector import Connector
 from sidecar.sync.redis_pipeline import Batch, Pipeline
 from sidecar.sync.resolver import Resolver
-from sidecar.sync.resp import Replies, encode
+from sidecar.sync.resp import Replies
+from sidecar.sync.resp_commands import encode
 from sidecar.sync.subscription import Subscription, hello_replies
 
 __all__ = ["Peer", "PeerError", "PeerFault"]

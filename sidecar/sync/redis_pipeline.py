@@ -20,7 +20,8 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
 from sidecar.sync.redis_connector import Connector
 from sidecar.sync.reply_timeout import ReplyTimer
-from sidecar.sync.resp import Replies, encode_value
+from sidecar.sync.resp import Replies
+from sidecar.sync.resp_commands import encode_value
 
 if TYPE_CHECKING:
     from sidecar.sync.redis_connection import Connection

@@ -1,4 +1,4 @@
-"""RESP, the protocol of Redis: encodes commands, and parses replies of limited size.
+"""RESP, the protocol of Redis: parses replies of limited size.
 
 * Each announced length is checked against the limit before its bytes are kept. So a hostile peer
   that announces 512 MB can't fill the memory.
@@ -18,7 +18,6 @@ Source: Redis serialization protocol, versions 2 and 3.
 """
 
 import re
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from functools import lru_cache
@@ -34,9 +33,8 @@ DEPTH_MAX = 2  # SCAN replies with an array in an array
 LINE_MAX_BYTES = 64 * 1024
 PUSH_HEAD_MAX_BYTES = 1024
 MESSAGE_MAX_BYTES = 4096
-RUN_MIN = 16  # from this number on, similar commands and replies are handled together
+RUN_MIN = 16  # from this number on, consecutive values are parsed together
 RUN_VALUE_MAX_BYTES = 64
-RUN_COMMANDS = 256
 
 _LENGTH: Final = re.compile(rb"0|[1-9][0-9]{0,9}")
 _BULK_HEAD: Final = re.compile(rb"\$(0|[1-9][0-9]{0,9})\r\n")
@@ -54,8 +52,6 @@ _ERRORS = {
     b"NOPERM": PeerFault.DENIED,
     b"WRONGPASS": PeerFault.DENIED,
 }
-
-Command = Sequence[str | bytes]
 
 
 class _Step(Enum):
@@ -115,6 +111,25 @@ class Replies:
             self.arrays.pop()
             value = [*array.elements, LeftOut(array.left_out)] if array.left_out else array.elements
         self.values.append(value)
+
+    def add_elements(self, value: bytes, buffer: bytes, start: int) -> int:
+        """Add a value to the array, and the following ones in the buffer. Return where they end."""
+        array, room = self.arrays[-1], 0 if self.value_max_bytes is None else ELEMENT_BYTES
+        left, count = self.bytes_left, 0 if array.left_out else array.missing - 1
+        longest = left if self.value_max_bytes is None else self.value_max_bytes
+        taken: list[BatchReply] = []
+        while len(taken) < count and (bulk := _BULK_HEAD.match(buffer, start)):
+            length, first = int(bulk[1]), bulk.end()
+            end = first + length
+            if length > longest or length + room > left or buffer[end : end + 2] != b"\r\n":
+                break  # the parser finds out what is wrong
+            taken.append(value)
+            value, start, left = buffer[first:end], end + 2, left - length - room
+        array.elements += taken
+        array.missing -= len(taken)
+        self.bytes_left = left
+        self.add(value)
+        return start
 
     def open_array(self, count: int) -> None:
         """Begin an array. This raises PeerError if it is too long or nested too deeply."""
@@ -223,6 +238,9 @@ class ReplyParser:
             return self._take_run(replies, length, start)
         replies.bytes_left -= length
         self._position = end + 2
+        if replies.arrays and replies.arrays[-1].missing >= RUN_MIN:
+            self._position = replies.add_elements(buffer[start:end], buffer, end + 2)
+            return _Step.TAKEN
         return buffer[start:end]
 
     def _take_run(self, replies: Replies, length: int, start: int) -> _Step:
@@ -316,47 +334,6 @@ class ReplyParser:
         self._position += 2
         self._drop_bytes = 0
         return True
-
-
-def encode(commands: Sequence[Command]) -> bytes:
-    """Return the commands as the server expects them."""
-    if len(commands) < RUN_MIN:
-        return _encode_each(commands)
-    runs = (commands[at : at + RUN_COMMANDS] for at in range(0, len(commands), RUN_COMMANDS))
-    return b"".join([_encode_similar(run) or _encode_each(run) for run in runs])
-
-
-def encode_value(value: str | bytes) -> bytes:
-    """Return a bulk string, which is also the reply to ECHO with this value."""
-    raw = value.encode() if isinstance(value, str) else value
-    return b"$%d\r\n%b\r\n" % (len(raw), raw)
-
-
-def _encode_each(commands: Sequence[Command]) -> bytes:
-    parts: list[bytes] = []
-    for command in commands:
-        parts.append(b"*%d\r\n" % len(command))
-        for word in command:
-            raw = word.encode() if isinstance(word, str) else word
-            parts += (b"$%d\r\n" % len(raw), raw, b"\r\n")
-    return b"".join(parts)
-
-
-def _encode_similar(commands: Sequence[Command]) -> bytes | None:
-    """Encode commands that differ only in their keys, or return None if they differ otherwise."""
-    try:
-        names, keys, *rest = zip(*commands, strict=True)
-        is_ascii = "".join(keys).isascii()
-    except (ValueError, TypeError):
-        return None
-    if not is_ascii or any(words.count(words[0]) < len(keys) for words in (names, *rest)):
-        return None
-    before = b"*%d\r\n%b$" % (len(rest) + 2, encode_value(names[0]))
-    after = b"\r\n" + b"".join([encode_value(words[0]) for words in rest])
-    between = (after + before).decode("latin-1")
-    lengths = {length: f"{length}\r\n" for length in set(map(len, keys))}
-    middle = between.join([lengths[len(key)] + key for key in keys])
-    return before + middle.encode("latin-1") + after
 
 
 @lru_cache(RUN_VALUE_MAX_BYTES + 1)

@@ -17,7 +17,8 @@ from collections.abc import Callable
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.sync.redis_pipeline import Batch, Pipeline
-from sidecar.sync.resp import Command, Replies, encode
+from sidecar.sync.resp import Replies
+from sidecar.sync.resp_commands import Command, encode
 
 PAUSE_S = 1.0
 PAUSE_MAX_S = 300.0

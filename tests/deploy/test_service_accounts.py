@@ -13,7 +13,7 @@ from sidecar.cli.output.console import CliError
 from sidecar.cli.peers import server_limits
 from sidecar.cli.scaffold import accounts
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.sync.resp import encode
+from sidecar.sync.resp_commands import encode
 from tests.paths import ROOT
 from tests.valkey import HOST, ValkeyServer
 

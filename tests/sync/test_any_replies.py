@@ -42,6 +42,14 @@ def test_values_are_kept_dropped_or_counted_however_they_arrive(
     assert sum(sizes) + ELEMENT_BYTES * len(kept) <= 100
 
 
+@given(st.lists(st.integers(0, 7), min_size=16, max_size=40), st.integers(0, 800))
+def test_a_long_array_gives_the_same_whole_as_byte_by_byte(lengths: list[int], limit: int) -> None:
+    """Values that are complete in the buffer are taken on a faster path."""
+    values = b"".join(b"$%d\r\n%s\r\n" % (length, b"1234567"[:length]) for length in lengths)
+    raw = b"*%d\r\n%s$1\r\nx\r\n" % (len(lengths), values)
+    assert read(raw, 2, limit) == read(raw, 2, limit, piece=1)
+
+
 @pytest.mark.parametrize("raw", [b"*1\r\n*1\r\n*0\r\n", b"$6\r\n1234567\r\n", b"?\r\n", b"$x\r\n"])
 def test_a_malformed_or_deep_reply_fails_the_batch(raw: bytes) -> None:
     with pytest.raises(PeerError) as caught:

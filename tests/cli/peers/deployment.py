@@ -7,7 +7,7 @@ from sidecar import clock
 from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from sidecar.sync.resp import encode
+from sidecar.sync.resp_commands import encode
 from tests import builders
 from tests.cli.operator_session import Operator
 from tests.valkey import HOST, ValkeyServer
