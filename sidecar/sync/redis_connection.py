@@ -20,6 +20,7 @@ from sidecar.sync.resp import NO_REPLIES, Replies, ReplyParser
 from sidecar.sync.resp_commands import Command, encode
 
 GREETING_BYTES = 1024  # limit for the replies to AUTH and SELECT
+TURN_BYTES = 64 * 1024  # after a larger piece, the event loop first does its other work
 
 # Ends an idle connection 25 s after its peer has gone. macOS calls TCP_KEEPIDLE TCP_KEEPALIVE.
 _KEEPALIVE = {"TCP_KEEPIDLE": 10, "TCP_KEEPALIVE": 10, "TCP_KEEPINTVL": 5, "TCP_KEEPCNT": 3}
@@ -133,6 +134,10 @@ class Connection(asyncio.Protocol):
         self._is_silent_tls = False
         parser, expected = self._parser, self._expected
         parser.feed(data)
+        if len(data) > TURN_BYTES and not self.is_closing:
+            # uvloop would read up to 8 MB in a row, and a peer could stop the process for seconds.
+            self._transport.pause_reading()
+            asyncio.get_running_loop().call_soon(self._resume_reading)
         is_complete = True
         while is_complete and parser.has_bytes and self.error is None:
             try:
@@ -145,6 +150,10 @@ class Connection(asyncio.Protocol):
                 self.listener.on_messages(count)
             if is_complete and self.listener is not None and self.error is None:
                 self.listener.on_replies(expected.popleft())
+
+    def _resume_reading(self) -> None:
+        if not self.is_closing:
+            self._transport.resume_reading()
 
     def eof_received(self) -> None:
         """Close the connection, because no further reply can arrive."""

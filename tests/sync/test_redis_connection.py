@@ -1,5 +1,6 @@
 """A connection is opened to an IP address, and its certificate is checked against the host name."""
 
+import asyncio
 import socket
 import ssl
 
@@ -74,6 +75,27 @@ async def test_the_certificate_must_contain_the_host_name(tmp_path):
             await redis_connection.open_connection(sock, context, HOST)
     finally:
         server.stop()
+
+
+async def test_the_event_loop_has_a_turn_after_each_large_piece(valkey):
+    """A peer that sends without end must not keep the sidecar from its timers and requests."""
+    valkey.do("SET", "s", b"x" * 2_000_000)
+    made = await redis_connection.open_connection(
+        await redis_connection.connect_socket(HOST, valkey.port), None, ""
+    )
+    feed, loop, pieces, longest = made._parser.feed, asyncio.get_running_loop(), [], []
+
+    def note(data):
+        valkey.do("PING")  # the server fills the socket meanwhile
+        pieces.append(len(data) > redis_connection.TURN_BYTES)
+        longest.append(sum(pieces))
+        loop.call_soon(pieces.clear)
+        feed(data)
+
+    made._parser.feed = note
+    await made.ask([("GET", "s")], 2_000_000)
+    made.abort()
+    assert max(longest) == 1
 
 
 async def test_an_address_where_nothing_listens_is_an_error():
