@@ -75,7 +75,7 @@ class Replay:
         self._unwritten: set[Pod] = set()
         self._next_report = 0.0
         self._reported_s = time.monotonic()
-        self._log_in()
+        self._log_in(1)  # More would take the places of pods that bring their own connections.
 
     @property
     def size(self) -> int:
@@ -98,8 +98,11 @@ class Replay:
         """Add pods until there are `size` instances. They first write in the next round."""
         needed = server_limits.memory_bytes(server_limits.connections(size), size)
         for peer in self._fleet.peers:
+            if int(peer.client.config_get("maxclients")["maxclients"]) < 2 * LINES:
+                peer.client.config_set("maxclients", 2 * LINES)
             if needed > int(peer.client.config_get("maxmemory")["maxmemory"]):
                 peer.client.config_set("maxmemory", needed)
+        self._log_in(LINES)
         self._sign(self.new_pods(size))
 
     def write_round(self) -> None:
@@ -160,12 +163,14 @@ class Replay:
         for line in itertools.chain(*self._lines):
             line.close()
 
-    def _log_in(self) -> None:
+    def _log_in(self, count: int) -> None:
         scripts = {}
         for connection, lines in zip(self._main, self._lines, strict=True):
             commands = [one for batch in connection.batches for one in batch.commands]
             greeting = resp.encode([one for one in commands if one[0] in _GREETINGS])
-            scripts |= {line: iter([(0, greeting)]) for line in lines}
+            scripts |= {
+                line: iter([(0, greeting)]) for line in lines[:count] if line.socket is None
+            }
         traffic.play(scripts)
 
     def _writes(self, kind: Kind) -> list[Template]:
