@@ -27,7 +27,7 @@ from sidecar.cli.local_fleet import processes
 from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.core.objects.halt import Order
 from sidecar.core.peers import redis_keys
-from sidecar.sync import resp
+from sidecar.sync import resp_commands
 
 USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
 LONG_HISTORY = "halt after many orders"
@@ -67,7 +67,7 @@ class _Operator:
         self._halt_keys = [signer.load(path) for path in keys.glob("halt-*.key")]
         self._resume_keys = [signer.load(path) for path in keys.glob("resume-*.key")]
         self._lines = [Line(peer.port) for peer in fleet.peers]
-        self._send(resp.encode([("AUTH", *fleet.accounts.administrator)]))
+        self._send(resp_commands.encode([("AUTH", *fleet.accounts.administrator)]))
 
     def sign(self, clears: Order | None = None) -> Order:
         request = object_signer.OrderRequest("benchmark", clears=clears and clears.body.halt_id)
@@ -78,7 +78,7 @@ class _Operator:
 
     def publish(self, order: Order, *, has_hint: bool = True) -> float:
         commands = peer_objects.order_commands(self._trust, order)
-        batch = resp.encode([one for one in commands if has_hint or one[0] != "PUBLISH"])
+        batch = resp_commands.encode([one for one in commands if has_hint or one[0] != "PUBLISH"])
         sent_s = time.time()
         self._send(batch)
         return sent_s

@@ -30,7 +30,7 @@ from sidecar.cli.peers import server_limits
 from sidecar.core.follower.delivery import report_schedule
 from sidecar.core.objects import report
 from sidecar.core.peers.pod_keys import Kind
-from sidecar.sync import resp
+from sidecar.sync import resp_commands
 
 REPORT_S = (report_schedule.EARLIEST_MS + report_schedule.LATEST_MS) / 2 / 1000  # on average
 LINES = 100  # connections to each peer that the pods share
@@ -167,7 +167,7 @@ class Replay:
         scripts = {}
         for connection, lines in zip(self._main, self._lines, strict=True):
             commands = [one for batch in connection.batches for one in batch.commands]
-            greeting = resp.encode([one for one in commands if one[0] in _GREETINGS])
+            greeting = resp_commands.encode([one for one in commands if one[0] in _GREETINGS])
             scripts |= {
                 line: iter([(0, greeting)]) for line in lines[:count] if line.socket is None
             }

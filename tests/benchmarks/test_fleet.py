@@ -13,7 +13,7 @@ from benchmarks.fleet.command import fleet
 from benchmarks.fleet.pods import Pod, Template
 from benchmarks.fleet.recording import split_commands
 from benchmarks.fleet.run import Run, faults
-from sidecar.sync import resp
+from sidecar.sync import resp_commands
 
 REAL = "model-0123456789abcdef"
 POD_KEY = b"eg:{bench}:pod:model:%b:nonce"
@@ -26,7 +26,7 @@ RECORDED = (
 
 
 def test_recorded_commands_are_found_wherever_a_read_ends() -> None:
-    sent = resp.encode(RECORDED)
+    sent = resp_commands.encode(RECORDED)
     for end in range(len(sent) + 1):
         first, rest = split_commands(sent[:end])
         second, rest = split_commands(rest + sent[end:])
