@@ -10,15 +10,18 @@ Rules:
   sidecars counts only after this sidecar has held the epoch for a while.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from msgspec import UNSET
 
 from sidecar.core.decision import partial_halts
+from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower.follower_config import FollowerConfig
+from sidecar.core.follower.lifecycle import PassedSteps
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.instant import NS_PER_MS, Now
+from sidecar.core.lease.lease import Lease
 from sidecar.core.objects import epoch
 from sidecar.core.objects.beat import FleetSummary
 from sidecar.core.objects.epoch import Epoch
@@ -56,6 +59,25 @@ class EpochContent:
     policy: Policy
     routes: RouteTable
     profile: Profile
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseGrant:
+    """A lease, and the epoch, policy, routes and profile that it permits to serve."""
+
+    lease: Lease
+    epoch: Epoch
+    policy: Policy
+    routes: RouteTable
+    profile: Profile
+    passed: PassedSteps
+
+    def apply_to(self, snapshot: Snapshot) -> Snapshot:
+        """Return a copy of a snapshot with this lease and its epoch, policy, routes and profile."""
+        return replace(
+            snapshot, lease=self.lease, epoch=self.epoch, policy=self.policy, routes=self.routes,
+            profile=self.profile, no_lease_reason=Reason.LEASE_EXPIRED,
+        )  # fmt: skip
 
 
 def find_content(

@@ -43,8 +43,9 @@ class SeenBeats:
     def add(self, beat: Beat, raw: bytes) -> Conflict | None:
         """Remember a verified beat, and return a conflict if a different one has its number."""
         number = (str(beat.issuer), beat.seq)
-        _remember(self._envelopes, beat.sha256, raw)
         sha256, envelope = self._by_number.get(number, (beat.sha256, raw))
+        # Each peer's reply has a copy of its own; one is kept.
+        _remember(self._envelopes, beat.sha256, envelope if envelope == raw else raw)
         _remember(self._by_number, number, (sha256, envelope))
         if sha256 == beat.sha256:
             return None

@@ -8,7 +8,7 @@ The follower does no I/O itself. Some commands are answered by an event:
     CheckAfter -> CheckDue
     Publish, RoundEnded, Conflict, LifecycleTrace, TrustAdopted -> nothing
 
-The events `PeerHinted`, `Measured` and, ten times a second, `Ticked` have no command.
+The events `PeerHinted`, `Measured` and `Ticked` have no command. `Ticked` precedes each `RoundDue`.
 
 In production a driver turns commands into Redis reads, writes to disk and timers. The simulation
 puts them on a queue of its own.
@@ -65,7 +65,7 @@ class PeerHinted:
 
 @dataclass(frozen=True, slots=True)
 class CheckDue:
-    """It is time to compare the two clocks, and to ask some peers for the number of orders."""
+    """It is time to compare the two clocks, and to ask the peers for the number of orders."""
 
 
 @dataclass(frozen=True, slots=True)

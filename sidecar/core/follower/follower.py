@@ -2,8 +2,8 @@
 
 Rules:
 
-1. A round reads every peer once. A lease counts from the time at which the reads were sent, and a
-   late reply to an earlier round is dropped.
+1. A round reads every peer (`reading/`). A lease counts from the time at which the first reads were
+   sent, and a late reply to an earlier round is dropped.
 2. One valid halt on one peer closes the gate at once; a lease needs a quorum. So halts are applied
    as each reply arrives.
 3. The marks behind a lease are stored before the lease is published. A restriction is published
@@ -25,30 +25,30 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import assert_never
 
-from sidecar.core.decision.snapshot import Hold, Snapshot
+from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import events as ev
 from sidecar.core.follower import lifecycle as steps
 from sidecar.core.follower.delivery.report_writer import ReportWriter
-from sidecar.core.follower.follower_config import JITTER, FollowerConfig
-from sidecar.core.follower.lease_evaluator import LeaseEvaluator, LeaseGrant
+from sidecar.core.follower.epoch_demands import LeaseGrant
+from sidecar.core.follower.follower_config import FollowerConfig
+from sidecar.core.follower.holds.beat_holds import BeatHolds
+from sidecar.core.follower.lease_evaluator import LeaseEvaluator
 from sidecar.core.follower.lifecycle import LifecycleTracker
+from sidecar.core.follower.reading.peer_reads import ORDERS_READ, PeerReads
+from sidecar.core.follower.reading.round_reports import RoundReports
 from sidecar.core.follower.reply_evaluator import ReplyEvaluator
-from sidecar.core.follower.reports import ReportContent
-from sidecar.core.follower.round import Round
+from sidecar.core.follower.round import Reply, Round, Values
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.instant import BootNs, Now, WallMs
-from sidecar.core.lease.quorum import Agreement, NoQuorum, PeerId, Split, Vote
-from sidecar.core.objects.beat import Beat
+from sidecar.core.lease.quorum import Agreement, NoQuorum, Split
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
-from sidecar.core.objects.trust import Role, Trust, TrustRef
+from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.content_store import Missing
 from sidecar.core.peers.high_water_marks import Marks
 from sidecar.core.reason import ProtocolError, Reason
 
 __all__ = ["Follower", "FollowerConfig"]
-
-ORDERS_READ = 0  # in place of a round number: a read of the orders of one peer, outside a round
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,16 +74,17 @@ class Follower:
         self._state = FollowerState(trust, marks, config.service, config.instance)
         last_wall = WallMs(0 if marks is None else marks.last_wall)
         self._lease_evaluator = LeaseEvaluator(trust, config, self._state, last_wall)
-        self._reporter = self._lease_evaluator.reporter
         self._integrity = self._lease_evaluator.integrity
         self._reply_evaluator = ReplyEvaluator(self._state, self._lease_evaluator)
         self._trust = trust
         self._now = Now(BootNs(0), WallMs(0))  # of the event being handled
         self._round = Round(0, self._now, 0.0, ())
         self._lifecycle = LifecycleTracker()
-        self._next_round_due = False
-        self._order_reads: set[PeerId] = set()
-        self._beat_holds: tuple[Hold, ...] = ()  # demanded by the latest beats
+        self._reports = RoundReports(self._state, self._lease_evaluator, self._lifecycle)
+        self._pace = self._lease_evaluator.pace
+        verifier = self._reply_evaluator.verifier
+        self._reads = PeerReads(config.peers, self._state, self._lease_evaluator, verifier)
+        self._beat_holds = BeatHolds(self._state, self._lease_evaluator.is_live)
         self._pending_store: _PendingStore | None = None
         self._last_store_failed = False
         first = Snapshot(routes=self._state.routes).with_trust(trust)
@@ -101,10 +102,13 @@ class Follower:
 
     def handle(self, event: ev.Event, now: Now) -> list[ev.Command]:
         """Handle one event and return the commands to run, in order; `now` is current."""
-        if isinstance(event, ev.Ticked | ev.CheckDue):
+        if isinstance(event, ev.Ticked):
             return self._compare_clocks(now)
+        revoked = self._compare_clocks(now) if isinstance(event, ev.CheckDue) else []
         self._now = now = self._state.clock.correct(now, self._lease_evaluator.lease_terms)
         match event:
+            case ev.CheckDue():
+                return [*revoked, *self._check_orders(now)]
             case ev.RoundDue() | ev.PeerHinted():
                 return self._start_round(event, now)
             case ev.PeerReplied() | ev.PeerFailed():
@@ -122,32 +126,32 @@ class Follower:
                 assert_never(event)
 
     def _start_round(self, event: ev.RoundDue | ev.PeerHinted, now: Now) -> list[ev.Command]:
-        self._next_round_due = bool(self._round.waiting)
-        if self._next_round_due or (isinstance(event, ev.PeerHinted) and event.peer is not None):
-            return self._read_orders(event)
-        peers = self._config.peers
-        self._round = Round(self._round.number + 1, now, event.jitter, peers)
+        if isinstance(event, ev.PeerHinted):
+            self._hurry()
+            if event.peer is not None:  # its orders are read first, so a halt waits for no round
+                return [*self._reads.on_hint(event.peer, self._round, now)]
+        if self._round.waiting:
+            return self._hurry()
+        started = self._round = Round(self._round.number + 1, now, event.jitter, self._config.peers)
+        started.is_steady = self._pace.is_steady and not self._last_store_failed
         self._lifecycle.begin(now, self._state_evidence)
-        self._reply_evaluator.trim_caches()
-        self._round.is_reporting = self.make_report(event, now) is not None
-        return [self._reply_evaluator.read_peer(peer, self._round) for peer in peers]
+        self._reply_evaluator.verifier.trim_caches()
+        started.is_reporting = self.make_report(event, now) is not None
+        return [*self._reads.start_round(started), self._pace.start_round(now, event.jitter)]
 
-    def _read_orders(self, event: ev.RoundDue | ev.PeerHinted) -> list[ev.Command]:
-        """Read only the orders of the peer that sent a hint, so that a halt waits for no round."""
-        peer = event.peer if isinstance(event, ev.PeerHinted) else None
-        if peer is None or peer in self._round.waiting or peer in self._order_reads:
-            return []
-        self._order_reads.add(peer)
-        return [self._reply_evaluator.read_orders(peer, ORDERS_READ)]
+    def _check_orders(self, now: Now) -> list[ev.Command]:
+        is_due, timer = self._pace.on_check_due(now)
+        commands: list[ev.Command] = []
+        if self._round.is_fetching and not self._round.fetches_from_all:
+            self._round.fetches_from_all = True
+            commands += self._evaluate_votes(now)
+        return [timer, *commands, *(self._reads.check_orders(self._round, now) if is_due else ())]
 
     def _on_orders_read(self, event: ev.PeerReplied | ev.PeerFailed, now: Now) -> list[ev.Command]:
-        if event.peer not in self._order_reads:
-            return []
-        self._order_reads.discard(event.peer)
-        commands: list[ev.Command] = []
-        if isinstance(event, ev.PeerReplied):
-            commands += self._add_orders(self._reply_evaluator.verify_orders(event, now))
-        return commands if self._round.waiting else [*commands, ev.WakeAfter(0)]
+        values, reads = self._reads.take_orders(event, self._round, now)
+        if commands := self._read_orders(values, now):
+            self._pace.on_new_orders(now)
+        return [*commands, *reads, *(self._hurry() if self._pace.is_round_due else ())]
 
     def _on_reply(self, event: ev.PeerReplied | ev.PeerFailed, now: Now) -> list[ev.Command]:
         current_round = self._round
@@ -155,30 +159,36 @@ class Follower:
         commands: list[ev.Command] = []
         if isinstance(event, ev.PeerFailed):
             current_round.results[event.peer] = (event.kind,)
+            self._reads.on_failed(event.peer)
         elif key is None:
-            if again := self._reply_evaluator.read_again(event, current_round, now):
-                return [*self._add_orders(self._reply_evaluator.verify_orders(event, now)), again]
-            commands += self._count_reply(event, now)
+            reply = self._reads.take(event, current_round, now)
+            if not isinstance(reply, Reply):
+                return [*self._read_orders(event.values, now), *reply]
+            commands += self._count_reply(reply, now)
         else:
-            store = self._lease_evaluator.content_store
-            is_valid = all(store.add(key, raw) for raw in event.values.get(key, ()))
+            is_valid = self._lease_evaluator.add_object(key, event.values.get(key, ()))
             current_round.on_fetched(event.peer, key, is_valid=is_valid)
-        commands += self._evaluate_votes(now)
+        while (deferred := self._reads.take_deferred(current_round, now)) is not None:
+            commands += (
+                self._count_reply(deferred, now) if isinstance(deferred, Reply) else deferred
+            )
+        if not current_round.is_settled:
+            commands += self._evaluate_votes(now)
         return commands if current_round.waiting else [*commands, *self._finish_round(now)]
 
-    def _count_reply(self, event: ev.PeerReplied, now: Now) -> list[ev.Command]:
-        current_round, reply = self._round, self._reply_evaluator.evaluate(event, now)
-        if event.writes_accepted:
-            current_round.acked.add(event.peer)
-        current_round.votes[event.peer] = Vote(reply.beats)
-        current_round.verified_beats[event.peer] = reply.verified_beats
-        current_round.faults.update(dict.fromkeys(reply.faults))
-        current_round.results[event.peer] = reply.results
+    def _count_reply(self, read: Reply, now: Now) -> list[ev.Command]:
+        reply = self._reply_evaluator.count(read, self._round, now)
+        if reply is None:
+            return []
+        self._reads.on_counted(read, reply.faults, now)
         commands = [command for item in reply.conflicts for command in self._latch(item)]
         if reply.successor is not None:
             commands += self._store_next_trust(reply.successor)
         commands += self._add_orders(reply.orders)
-        return [*commands, *self._apply_beat_holds(reply.beats, now)]
+        return [*commands, *self._publish()] if self._beat_holds.add(reply.beats, now) else commands
+
+    def _read_orders(self, values: Values, now: Now) -> list[ev.Command]:
+        return self._add_orders(self._reply_evaluator.verifier.verify_orders(values, now.wall))
 
     def _latch(self, conflict: ev.Conflict) -> list[ev.Command]:
         is_new = self._state.latch(conflict)
@@ -187,18 +197,6 @@ class Follower:
     def _add_orders(self, orders: Sequence[Order]) -> list[ev.Command]:
         has_new = self._state.add_orders(orders)
         return [*self._publish(), *self._store_state(None)] if has_new else []
-
-    def _apply_beat_holds(self, beats: Sequence[Beat], now: Now) -> list[ev.Command]:
-        holds = self._find_beat_holds(beats, now)
-        if set(holds) <= set(self._beat_holds):
-            return []
-        self._beat_holds = tuple(dict.fromkeys((*self._beat_holds, *holds)))
-        return self._publish()
-
-    def _find_beat_holds(self, beats: Sequence[Beat], now: Now) -> tuple[Hold, ...]:
-        return self._state.holds_from_beats(
-            beats, lambda beat: self._lease_evaluator.is_live(beat, now)
-        )
 
     def _store_next_trust(self, successor: Trust) -> list[ev.Command]:
         """Store a newer trust document before it is used (rule 3)."""
@@ -216,6 +214,8 @@ class Follower:
         self._trust = after
         self._lease_evaluator.set_trust(after)
         self._reply_evaluator.set_trust(after)
+        self._reads.set_trust(after, self._reply_evaluator.verifier)
+        self._beat_holds.keep_issuers(after.keys[Role.BEAT])
         self._round.is_void = True  # its votes were verified with the old trust document
         self._snapshot = self._snapshot.with_trust(after)
         current = self._snapshot.lease
@@ -225,10 +225,9 @@ class Follower:
                 self._revoke_lease(Reason.KEY_REVOKED)
             elif mark is None or mark.sha256 != current.epoch_sha256:  # moved by the signed floor
                 self._revoke_lease(Reason.EPOCH_SUPERSEDED)
-        self._next_round_due = True  # the peers may hold a newer document
         adopted = ev.TrustAdopted(after.version, after.sha256, before.sha256, after.raw)
-        commands: list[ev.Command] = [adopted, *self._publish()]
-        return commands if self._round.waiting else [*commands, ev.WakeAfter(0)]
+        # The peers may hold a still newer document.
+        return [adopted, *self._publish(), *self._hurry()]
 
     def _evaluate_votes(self, now: Now) -> list[ev.Command]:
         result = self._round.tally(self._lease_evaluator.quorum)
@@ -259,7 +258,7 @@ class Follower:
             self._round.add_fault(error.reason)
             return []
         if isinstance(newer, Missing):
-            return [*self._round.fetch(newer)]
+            return [*self._round.fetch(newer, from_all=True)]
         if newer is None:
             return []
         self._lease_evaluator.newest_epoch.end_leases_below(newer.seq)
@@ -279,7 +278,8 @@ class Follower:
             agreement, self._round, current, self._lifecycle, now
         )
         if isinstance(grant, Missing):
-            return [*self._round.fetch(grant)]
+            reads = self._round.fetch(grant)
+            return [*reads, *self._pace.check_soon(now)] if reads else []
         return [] if grant is None else self._store_state(grant)
 
     def _finish_round(self, now: Now) -> list[ev.Command]:
@@ -287,10 +287,9 @@ class Follower:
         outcome = ended.finish(self._lease_evaluator.quorum)
         if self._last_store_failed:
             ended.add_unmet(Reason.STATE_UNWRITABLE)
-        spent_ms = ended.spent_ms(now)
-        beats = [beat for vote in ended.votes.values() for beat in vote.beats]
-        if beats:
-            self._beat_holds = self._find_beat_holds(beats, now)
+        self._beat_holds.replace(
+            [beat for vote in ended.votes.values() for beat in vote.beats], now
+        )
         before = self._snapshot
         starts = before.lease is None and before.no_lease_reason is Reason.STARTING
         if starts and not self._is_lease_pending:
@@ -301,9 +300,8 @@ class Follower:
             commands += self._lifecycle.failed(now, ended.sorted_unmet)
         if self._state.dirty:
             commands += self._store_state(None)
-        commands.append(self._reply_evaluator.summary(ended, outcome, spent_ms))
-        pause_ms = int(self._lease_evaluator.poll_ms * (1 + JITTER * (2 * ended.jitter - 1)))
-        commands.append(ev.WakeAfter(0 if self._next_round_due else max(1, pause_ms - spent_ms)))
+        commands.append(self._reply_evaluator.summary(ended, outcome, ended.spent_ms(now)))
+        commands.append(self._pace.finish_round(ended, now, is_held=bool(self._beat_holds.current)))
         return commands
 
     def _compare_clocks(self, now: Now) -> list[ev.Command]:
@@ -311,12 +309,12 @@ class Follower:
         if reason is None:
             return []
         self._round.add_unmet(reason)
-        self._round.is_void = self._next_round_due = True
+        self._round.is_void, self._now = True, now
         # Their deadlines were calculated with that clock. Unused beats give new candidates.
         self._lease_evaluator.candidates.forget()
         has_lease = self._is_lease_pending or self._snapshot.lease is not None
         commands = self._revoke_lease(reason) if has_lease else []
-        return commands if self._round.waiting else [*commands, ev.WakeAfter(0)]
+        return [*commands, *self._hurry()]
 
     def _revoke_lease(self, reason: Reason) -> list[ev.Command]:
         """End the lease now, and publish none that is still being stored."""
@@ -327,21 +325,19 @@ class Follower:
 
     def make_report(self, due: ev.RoundDue | ev.PeerHinted, now: Now) -> ReportWriter | None:
         """Make a report if one is due, and return what writes it, or None if there are none."""
-        if self._reporter is None or not due.nonce:
-            return None
-        state, trust = self._state, TrustRef(version=self._trust.version, sha256=self._trust.sha256)
-        local = self._lifecycle.latest, self._integrity.for_report, state.name_evidence(due.status)
-        content = ReportContent(trust, state.halts, self._snapshot, *local)
-        self._reporter.make_report(due.nonce, content, now)
-        return self._reporter.writer
+        return self._reports.make(due, self._snapshot, now)
 
     def _snapshot_with_holds(self) -> Snapshot:
-        holds = (*self._beat_holds, *self._integrity.holds(self._snapshot, self._now))
+        holds = (*self._beat_holds.current, *self._integrity.holds(self._snapshot, self._now))
         return self._state.apply_holds(self._snapshot, *holds)
 
     def _publish(self) -> list[ev.Command]:
         self._snapshot = self._snapshot_with_holds()
-        return [ev.Publish(self._snapshot)]
+        has_news = self._reports.has_news(self._snapshot, self._now)
+        return [ev.Publish(self._snapshot), *(self._hurry() if has_news else ())]
+
+    def _hurry(self) -> list[ev.Command]:
+        return [*self._pace.hurry(self._round, self._now)]
 
     def _store_state(self, grant: LeaseGrant | None) -> list[ev.Command]:
         if self._pending_store is not None:

@@ -20,12 +20,14 @@ class FollowerConfig:
         peers: All peers, in a fixed order.
         quorum: Number of peers that must agree. The trust document may require more.
         terms: Limits of each lease. The trust document may require more restrictive ones.
-        poll_ms: Milliseconds from the start of one round to the start of the next.
+        poll_ms: Milliseconds from the start of one round to the start of the next, or to the
+            next order check while rounds follow the beats.
         step_ms: Largest change between the two clocks from one comparison to the next.
         integrity_max_age_ms: Maximum age of a measurement of code and files (EG404).
         instance: Name of this sidecar in halts; empty if it has none.
         identity: Identity for reports; None if no reports are made.
         parent_key: Whether this sidecar has the key for parent decisions.
+        timeout_ms: Longest wait for the reply of a peer.
     """
 
     service: str
@@ -39,6 +41,7 @@ class FollowerConfig:
     instance: str = ""
     identity: Identity | None = None
     parent_key: bool = False
+    timeout_ms: int = 300
 
     @property
     def workload(self) -> Workload:

@@ -17,16 +17,15 @@ as `ProtocolError`. The follower turns both into commands.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
 
 from sidecar.core import envelope
-from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import epoch_demands
 from sidecar.core.follower import lifecycle as steps
-from sidecar.core.follower.epoch_demands import EpochContent, ReportDelivery
+from sidecar.core.follower.epoch_demands import EpochContent, LeaseGrant, ReportDelivery
 from sidecar.core.follower.follower_config import FollowerConfig, report_interval_ms
-from sidecar.core.follower.lifecycle import LifecycleTracker, PassedSteps
+from sidecar.core.follower.lifecycle import LifecycleTracker
 from sidecar.core.follower.newest_epoch import NewestEpoch
+from sidecar.core.follower.reading.pace import Pace
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.follower.round import Round
 from sidecar.core.follower.runtime_integrity import RuntimeIntegrity
@@ -45,26 +44,6 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import effective_limits
 from sidecar.core.rules.policy import DENY_ALL, Policy
 from sidecar.core.rules.profile import BASELINE, Profile
-from sidecar.core.rules.routes import RouteTable
-
-
-@dataclass(frozen=True, slots=True)
-class LeaseGrant:
-    """A lease, and the epoch, policy, routes and profile that it permits to serve."""
-
-    lease: Lease
-    epoch: Epoch
-    policy: Policy
-    routes: RouteTable
-    profile: Profile
-    passed: PassedSteps
-
-    def apply_to(self, snapshot: Snapshot) -> Snapshot:
-        """Return a copy of a snapshot with this lease and its epoch, policy, routes and profile."""
-        return replace(
-            snapshot, lease=self.lease, epoch=self.epoch, policy=self.policy, routes=self.routes,
-            profile=self.profile, no_lease_reason=Reason.LEASE_EXPIRED,
-        )  # fmt: skip
 
 
 class LeaseEvaluator:
@@ -80,7 +59,8 @@ class LeaseEvaluator:
         trust: The trust document in force.
         terms: Limits for leases and beats under it. An epoch may require more restrictive ones.
         lease_terms: The more restrictive terms of the latest lease, used to compare the clocks.
-        poll_ms: Milliseconds from round to round under the latest lease.
+        pace: The timers for rounds and order checks under the latest lease.
+        needs_proofs: Whether leases under its epoch need beats that cover a report.
         quorum: Number of peers that must agree. An epoch may require more.
         content_store: Objects fetched under this trust document.
         newest_epoch: The newest epoch that a live beat names.
@@ -111,10 +91,14 @@ class LeaseEvaluator:
             self.reporter = Reporter(config.identity, trust.domain, every_ms, len(config.peers))
         self.newest_epoch = NewestEpoch()
         self.agreed_epoch: Epoch | None = None
-        self.poll_ms = config.poll_ms
+        self.pace = Pace(
+            config.poll_ms, config.terms.within(trust.body.limits).ttl_ms, config.timeout_ms
+        )
+        self.needs_proofs = True
         # The profile and policy of the latest lease.
         self._lease_rules: tuple[Profile, Policy] = (BASELINE, DENY_ALL)
         self._lease_epoch: Epoch | None = None
+        self._tested_in = -1  # the last round in which the signature verifier passed its test
         self.candidates = LeaseCandidates()
         self.trust = trust
         self.set_trust(trust)
@@ -131,7 +115,13 @@ class LeaseEvaluator:
         self.lease_terms = effective_limits.lease_terms(self.terms, *self._lease_rules)
         self.quorum = max(self._config.quorum, trust.body.quorum.r)
         self.content_store = ContentStore(trust, self._config.workload)
+        self._content: EpochContent | None = None  # of the latest lease under this document
         self.candidates.forget()  # beats that name another trust document give no lease
+
+    def add_object(self, key: str, raws: Sequence[bytes]) -> bool:
+        """Keep fetched bytes if they match the digest in their key, and return whether they do."""
+        self._content = None  # so the next lease drops what it does not need
+        return all(self.content_store.add(key, raw) for raw in raws)
 
     def is_live(self, beat: Beat, now: Now) -> bool:
         """Return whether a beat is fresh enough for a lease, by the clocks as they are now."""
@@ -203,7 +193,7 @@ class LeaseEvaluator:
         Raises:
             ProtocolError: Why no lease may be granted.
         """
-        self._check_preconditions(agreement, now)
+        self._check_preconditions(agreement, current_round.number, now)
         content = self._find_content(agreement, now)
         if isinstance(content, Missing):
             return content
@@ -214,7 +204,9 @@ class LeaseEvaluator:
         lifecycle.passed(steps.COORDINATION, now, evidence)
         self._check_runtime(epoch, current_round, now)
         lifecycle.passed(steps.INTEGRITY, now, self.integrity.evidence)
-        terms = effective_limits.lease_terms(self.terms, profile, policy)
+        terms = self.lease_terms
+        if content is not self._content:
+            terms = effective_limits.lease_terms(self.terms, profile, policy)
         quorum_size = effective_limits.quorum(self.quorum, profile, policy)
         recounted = self._recount_votes(agreement, current_round, terms, quorum_size, now)
         if recounted is None:
@@ -230,6 +222,8 @@ class LeaseEvaluator:
         self._state.accept(epoch, beats, self.content_store, now, terms)
         current_round.clear_unmet()
         combined = lease.combine_leases(leases, recounted, latest, now, terms)
+        current_round.is_settled = not current_round.fetched_keys
+        current_round.steady_ms = self.pace.find_steady_ms(combined, terms, epoch, profile, now)
         return LeaseGrant(combined, epoch, policy, content.routes, profile, lifecycle.trail)
 
     def _find_content(self, agreement: Agreement, now: Now) -> EpochContent | Missing:
@@ -246,26 +240,38 @@ class LeaseEvaluator:
             return epoch
         self.agreed_epoch = epoch
         self._check_epoch(agreement, epoch, now)
+        if (content := self._content) is not None and content.epoch is epoch:
+            epoch_demands.check_audit(epoch, content.profile, self.trust, now)  # keys expire
+            return content
         return epoch_demands.find_content(
             epoch, self.content_store, self._state, self._config, self.trust, now
         )
 
     def activate(self, grant: LeaseGrant) -> None:
         """Apply the terms and the polling interval of a published lease; forget other epochs."""
-        self._lease_rules, self._lease_epoch = (grant.profile, grant.policy), grant.epoch
-        self.lease_terms = effective_limits.lease_terms(self.terms, *self._lease_rules)
-        self.poll_ms = effective_limits.poll_ms(self._config.poll_ms, grant.profile)
         if self.reporter is not None:
-            self.reporter.set_interval(report_interval_ms(self.poll_ms))
+            self.reporter.set_pace(self.pace.longest_pause_ms(grant.lease.beat.body.interval_ms))
+        if self._content is not None and self._content.epoch is grant.epoch:
+            return
+        self._content = EpochContent(grant.epoch, grant.policy, grant.routes, grant.profile)
+        self._lease_rules, self._lease_epoch = (grant.profile, grant.policy), grant.epoch
+        terms = self.lease_terms = effective_limits.lease_terms(self.terms, *self._lease_rules)
+        limit_ms = grant.epoch.predicate.telemetry.max_unacked_ms
+        self.needs_proofs = terms.freshness != "clock" or bool(limit_ms)
+        poll_ms = effective_limits.poll_ms(self._config.poll_ms, grant.profile)
+        self.pace.set_limits(poll_ms, terms.ttl_ms)
+        if self.reporter is not None:
+            self.reporter.set_interval(report_interval_ms(poll_ms))
         self.content_store.keep_only(grant.epoch)
 
-    def _check_preconditions(self, agreement: Agreement, now: Now) -> None:
+    def _check_preconditions(self, agreement: Agreement, number: int, now: Now) -> None:
         if self.newest_epoch.supersedes(agreement.epoch_seq):
             raise ProtocolError(Reason.EPOCH_SUPERSEDED, "a live beat names a newer epoch")
         if self.trust.is_expired(now.wall):
             raise ProtocolError(Reason.TRUST_EXPIRED, "the trust document has expired")
-        if not envelope.is_verifier_sound():
+        if self._tested_in != number and not envelope.is_verifier_sound():
             raise ProtocolError(Reason.NONCE_PROOF_INVALID, "the signature verifier is broken")
+        self._tested_in = number
         if self.clock_watch.is_behind_stored_time(now.wall, self.terms):
             raise ProtocolError(Reason.CLOCK_REGRESSION, "the wall clock was set back")
         if self._state.is_quarantined:

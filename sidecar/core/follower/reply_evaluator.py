@@ -4,30 +4,26 @@
 stored state and with earlier replies, and applies the freshness that the terms require. It decides
 and stores nothing.
 
-A peer is asked a second time in one round if it denied the write, or if the leaf of this sidecar
-has moved to another group. Only the orders of its first reply count then.
+Peers usually serve the same. In a steady round, a reply that equals the one before it and has no
+fault of its own is not evaluated again, as long as its beats are live.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
-from sidecar.core.follower.events import Conflict, PeerReplied, ReadPeer, RoundEnded, WriteCommand
+from sidecar.core.follower.events import Conflict, RoundEnded
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator
 from sidecar.core.follower.reply_verifier import ReplyVerifier, VerifiedReply
-from sidecar.core.follower.round import Round
+from sidecar.core.follower.round import Reply, Round, Values
 from sidecar.core.follower.state import FollowerState
-from sidecar.core.instant import NS_PER_MS, BootNs, Now
+from sidecar.core.instant import Now
 from sidecar.core.lease.authority_watch import BeatsRead
-from sidecar.core.lease.quorum import PeerId
+from sidecar.core.lease.quorum import PeerId, Vote
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
-
-READ_MAX_BYTES = 4 * 1024 * 1024  # of one reply; 256 halts and a few beats need less than 3 MiB
-PROMPT_PART = 4  # a reply is prompt if it takes less than the poll interval divided by this
-SLOW_REPEAT_GAP_MS = 10_000  # between two second reads of a peer whose reply was not prompt
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,88 +56,69 @@ class ReplyEvaluator:
     Args:
         state: The state of the follower.
         evaluator: Tells which beats are fresh and which reports they cover.
+
+    Attributes:
+        verifier: Verifies replies under the trust document in force.
     """
 
     def __init__(self, state: FollowerState, evaluator: LeaseEvaluator) -> None:
         self._state = state
         self._lease_evaluator = evaluator
         self._reporter = evaluator.reporter
-        self._slow_repeat_at: dict[PeerId, BootNs] = {}
         self.set_trust(evaluator.trust)
 
     def set_trust(self, trust: Trust) -> None:
         """Evaluate replies under this trust document from now on."""
         self._trust = trust
-        self._verifier = ReplyVerifier(trust, self._lease_evaluator.terms)
-
-    def read_round(self, peer: PeerId, number: int, writes: tuple[WriteCommand, ...]) -> ReadPeer:
-        """Return the command that reads a peer in a round.
-
-        Args:
-            peer: The peer.
-            number: Number of the round.
-            writes: Commands that write the report of this sidecar, to run before the read. If there
-                are any, the proofs that beats cover a report are read as well.
-        """
-        strings, hashes = self._verifier.keys_to_read()
-        strings = (*strings, self._successor_key)
-        if self._reporter is None or not writes:
-            return ReadPeer(peer, number, strings, hashes, READ_MAX_BYTES, (), writes)
-        fields = self._reporter.proof_fields(peer, self._verifier.issuers)
-        own = self._reporter.take_keys_to_inspect(peer)
-        return ReadPeer(peer, number, strings, hashes, READ_MAX_BYTES, fields, writes, own)
-
-    def read_peer(self, peer: PeerId, current: Round) -> ReadPeer:
-        """Return the command that writes the report of a round to a peer, and reads the peer."""
-        reporter = self._reporter if current.is_reporting else None
-        writes = () if reporter is None else reporter.writer.commands(peer)
-        return self.read_round(peer, current.number, writes)
-
-    def read_again(self, event: PeerReplied, current: Round, now: Now) -> ReadPeer | None:
-        """Return the second read of a peer in this round, or None if its reply counts as it is."""
-        peer, reporter = event.peer, self._reporter
-        if reporter is None or not current.is_reporting:
-            return None
-        has_new_way = reporter.writer.on_written(
-            peer, is_accepted=event.writes_accepted, is_denied=event.writes_denied
-        )
-        has_moved = reporter.leaves.follow_indexes(peer, event.values, self._verifier.issuers)
-        if not (has_new_way or has_moved) or peer in current.read_twice:
-            return None
-        # A round waits for all peers, so a slow peer must not be able to double each of them.
-        if current.spent_ms(now) * PROMPT_PART >= self._lease_evaluator.poll_ms:
-            last = self._slow_repeat_at.get(peer)
-            if last is not None and now.boot - last < SLOW_REPEAT_GAP_MS * NS_PER_MS:
-                return None
-            self._slow_repeat_at[peer] = now.boot
-        current.read_twice.add(peer)
-        current.waiting[peer] = None
-        return self.read_peer(peer, current)
+        self._successor_key = redis_keys.trust_key(trust.domain, trust.version + 1)
+        self._latest: tuple[Reply, EvaluatedReply] | None = None
+        self.verifier = ReplyVerifier(trust, self._lease_evaluator.terms)
 
     def summary(self, ended: Round, outcome: str, spent_ms: int) -> RoundEnded:
         """Return what operators are told about a round."""
-        summary = ended.summary(outcome, spent_ms, self.beats_read(ended))
         ways = {} if self._reporter is None else self._reporter.writer.ways
-        return replace(summary, ways=ways)
+        return ended.summary(outcome, spent_ms, self.beats_read(ended), ways)
 
-    def read_orders(self, peer: PeerId, number: int) -> ReadPeer:
-        """Return the command that reads only the halts and clears of a peer."""
-        return ReadPeer(peer, number, (), self._verifier.keys_to_read()[1], READ_MAX_BYTES)
+    def count(self, reply: Reply, current: Round, now: Now) -> EvaluatedReply | None:
+        """Enter a reply into its round, and return its result; None if it repeats the last one."""
+        peer, equal = reply.peer, self._find_equal(reply, current, now)
+        result = equal or self.evaluate(
+            peer, reply.values, now, with_proofs=bool(reply.asked.fields)
+        )
+        if reply.writes_accepted:
+            current.acked.add(peer)
+        current.votes[peer] = Vote(result.beats)
+        current.verified_beats[peer] = result.verified_beats
+        current.results[peer] = result.results
+        if equal is not None:
+            return None
+        current.faults.update(dict.fromkeys(result.faults))
+        current.is_settled = False
+        is_plain = result.results[0] == "ok" and not result.conflicts and not result.successor
+        self._latest = (reply, result) if is_plain else None
+        return result
 
-    def trim_caches(self) -> None:
-        """Drop the oldest cached results; called once a round."""
-        self._verifier.trim_caches()
+    def _find_equal(self, reply: Reply, current: Round, now: Now) -> EvaluatedReply | None:
+        """Return the result of the previous reply in this round if it holds for this one too."""
+        if self._latest is None or not current.is_steady or current.is_void or reply.asked.fields:
+            return None
+        before, result = self._latest
+        if before.asked.round != current.number or before.values != reply.values:
+            return None
+        is_live = self._lease_evaluator.is_live
+        for beat in result.beats:
+            if not is_live(beat, now) or self._state.is_rollback(beat.body.epoch):
+                return None
+        return result
 
-    def verify_orders(self, event: PeerReplied, now: Now) -> tuple[Order, ...]:
-        """Return the verified orders of a reply, without evaluating its beats."""
-        return self._verifier.verify(event.values, now.wall).orders
-
-    def evaluate(self, event: PeerReplied, now: Now) -> EvaluatedReply:
+    def evaluate(
+        self, peer: PeerId, values: Values, now: Now, *, with_proofs: bool = True
+    ) -> EvaluatedReply:
         """Return what the reply of one peer contributes to the round."""
-        verified = self._verifier.verify(event.values, now.wall)
+        verified = self.verifier.verify(values, now.wall)
         faults = dict.fromkeys(verified.faults)
         conflicts = self._find_conflicts(verified)
-        proofs = self._read_proofs(event, verified)
+        proofs = self._read_proofs(peer, values, verified) if with_proofs else {}
         self._mark_stale_beats(verified, now)
         usable = tuple(
             beat for beat, _ in verified.beats if self._is_usable(beat, proofs, faults, now)
@@ -153,7 +130,7 @@ class ReplyEvaluator:
             faults[Reason.ROLLBACK] = None
             if all(are_older):
                 faults.pop(Reason.BEAT_STALE, None)
-        successor = self._find_successor(event, faults, now)
+        successor = self._find_successor(values, faults, now)
         no_fault = "ok" if verified.beats or faults else "empty"
         results = tuple(sorted(reason.code for reason in faults)) or (no_fault,)
         if faults and self._are_left_behind(faults, verified, usable, now):
@@ -199,13 +176,13 @@ class ReplyEvaluator:
             and not any(self._state.is_older(beat) for beat, _ in (*reply.beats, *reply.stale))
         )
 
-    def _read_proofs(self, event: PeerReplied, reply: VerifiedReply) -> dict[str, Reason]:
+    def _read_proofs(self, peer: PeerId, values: Values, reply: VerifiedReply) -> dict[str, Reason]:
         """Read the proofs that beats cover a report; return digest of the beat -> fault."""
         if self._reporter is None:
             return {}
         beats = [beat for beat, _ in (*reply.beats, *reply.stale)]
         read = self._reporter.read_proof
-        faults = {beat.sha256: read(event.peer, event.values, beat) for beat in beats}
+        faults = {beat.sha256: read(peer, values, beat) for beat in beats}
         return {sha256: reason for sha256, reason in faults.items() if reason is not None}
 
     def _mark_stale_beats(self, reply: VerifiedReply, now: Now) -> None:
@@ -247,14 +224,8 @@ class ReplyEvaluator:
         )
         return tuple(conflict for conflict in conflicts if conflict is not None)
 
-    @property
-    def _successor_key(self) -> str:
-        return redis_keys.trust_key(self._trust.domain, self._trust.version + 1)
-
-    def _find_successor(
-        self, event: PeerReplied, faults: dict[Reason, None], now: Now
-    ) -> Trust | None:
-        for raw in event.values.get(self._successor_key, ()):
+    def _find_successor(self, values: Values, faults: dict[Reason, None], now: Now) -> Trust | None:
+        for raw in values.get(self._successor_key, ()):
             try:
                 return self._trust.open_successor(raw, now.wall)
             except ProtocolError as error:

@@ -23,15 +23,17 @@ from sidecar.core import canonical, envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.lease import lease
 from sidecar.core.lease.lease import LeaseTerms
-from sidecar.core.objects import beat, halt
+from sidecar.core.objects import beat, halt, short_beat
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.halt import Order
+from sidecar.core.objects.short_beat import Frame
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
 
 FORGERIES_MAX = 16  # invalid orders checked in one reply; the next round checks the others
-BEATS_MAX = 512  # cached beats
+BEATS_MAX = 64  # cached beats, and cached short beats
+FRAMES_MAX = 32  # frames of short beats: a few for each authority
 SETS_MAX = 8  # cached lists of orders; each peer may serve them in an order of its own
 KNOWN_ORDERS_MAX = 8192  # cached orders: more than one reply can hold
 
@@ -72,6 +74,9 @@ class ReplyVerifier:
     Args:
         trust: The trust document in force.
         terms: Limits for the age of a beat.
+
+    Attributes:
+        issuers: Key IDs of the authorities whose beats are read, sorted.
     """
 
     def __init__(self, trust: Trust, terms: LeaseTerms) -> None:
@@ -81,17 +86,15 @@ class ReplyVerifier:
         self._orders: dict[str, Order | _VoidOrder | Reason] = {}  # by the digest of the envelope
         # Envelopes as a peer served them -> their orders. Only lists without a fault.
         self._order_sets: list[tuple[tuple[bytes, ...], tuple[Order, ...]]] = []
-
-    @property
-    def issuers(self) -> tuple[str, ...]:
-        """Key IDs of the authorities whose beats are read, sorted."""
-        return tuple(sorted(self._trust.keys[Role.BEAT]))
+        self._frames: dict[bytes, Frame] = {}  # by ID
+        self._short_beats: dict[bytes, tuple[Beat, bytes]] = {}
+        self.issuers: tuple[str, ...] = tuple(sorted(trust.keys[Role.BEAT]))
+        self._beat_keys = tuple(redis_keys.beat_key(trust.domain, one) for one in self.issuers)
+        self._halts_key = redis_keys.halts_key(trust.domain)
 
     def keys_to_read(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
-        """Return the Redis keys to read from a peer: those of strings, and those of hashes."""
-        domain = self._trust.domain
-        beats = tuple(redis_keys.beat_key(domain, issuer) for issuer in self.issuers)
-        return beats, (redis_keys.halts_key(domain),)
+        """Return the Redis keys of a whole reply: those of strings, and those of hashes."""
+        return self._beat_keys, (self._halts_key,)
 
     def verify(self, values: Mapping[str, tuple[bytes, ...]], now: WallMs) -> VerifiedReply:
         """Verify one reply.
@@ -100,12 +103,11 @@ class ReplyVerifier:
             values: Redis key -> untrusted values.
             now: Wall clock, read after the reply arrived.
         """
-        strings, hashes = self.keys_to_read()
         fresh: list[tuple[Beat, bytes]] = []
         stale: list[tuple[Beat, bytes]] = []
         faults: set[Reason] = set()
-        for raw in _values(values, strings):
-            verified = self._verify_beat(raw, now)
+        for raw in _values(values, self._beat_keys):
+            verified = self.verify_beat(raw, now)
             if isinstance(verified, Reason):
                 faults.add(verified)
                 continue
@@ -119,8 +121,22 @@ class ReplyVerifier:
             else:
                 stale.append((verified, raw))
                 faults.add(reason)
-        orders = self._find_orders(tuple(_values(values, hashes)), now, faults)
+        orders = self._find_orders(values.get(self._halts_key, ()), now, faults)
         return VerifiedReply(tuple(fresh), tuple(stale), orders, _sorted(faults))
+
+    def verify_orders(
+        self, values: Mapping[str, tuple[bytes, ...]], now: WallMs
+    ) -> tuple[Order, ...]:
+        """Return only the valid orders of a reply."""
+        raws = values.get(self._halts_key)
+        return self._find_orders(raws, now, set()) if raws else ()
+
+    def are_all_verified(self, raws: tuple[bytes, ...]) -> bool:
+        """Return whether an earlier reply had these orders, each once and without a fault."""
+        return not raws or any(
+            envelopes == raws and len({order.sha256 for order in orders}) == len(orders)
+            for envelopes, orders in self._order_sets
+        )
 
     def _find_orders(
         self, raws: tuple[bytes, ...], now: WallMs, faults: set[Reason]
@@ -166,9 +182,40 @@ class ReplyVerifier:
         """Drop the oldest cached results; called once a round."""
         # Invalid objects are cached as well, so that a peer can't have them verified in each round.
         _shrink(self._beats, BEATS_MAX)
+        _shrink(self._short_beats, BEATS_MAX)
+        _shrink(self._frames, FRAMES_MAX)
         _shrink(self._orders, KNOWN_ORDERS_MAX)
 
-    def _verify_beat(self, raw: bytes, now: WallMs) -> Beat | Reason:
+    def add_frame(self, verified: Beat) -> None:
+        """Accept short beats that have the frame of this beat."""
+        frame = Frame(verified.body)
+        self._frames[frame.id] = frame
+
+    def open_short_beat(self, short: bytes, now: WallMs) -> tuple[Beat, bytes] | None:
+        """Return the verified beat that untrusted bytes stand for and its envelope, or None."""
+        if (cached := self._short_beats.get(short)) is not None:
+            return cached
+        frame = self._frames.get(short_beat.frame_id(short))
+        rebuilt = None if frame is None else frame.rebuild(short)
+        if rebuilt is None:
+            return None
+        body, sealed = rebuilt
+        raw = envelope.encode(sealed)
+        opened = self._beats.get(raw)
+        if opened is None:
+            try:
+                signed = self._trust.open_single(sealed, Role.BEAT, beat.PAYLOAD_TYPE, now)
+            except ProtocolError:
+                return None
+            # Type, domain and issuer are those of the frame, which was verified as a whole beat.
+            opened = self._beats[raw] = Beat(signed.sha256, body, sealed)
+        if isinstance(opened, Reason):
+            return None
+        self._short_beats[short] = opened, raw
+        return opened, raw
+
+    def verify_beat(self, raw: bytes, now: WallMs) -> Beat | Reason:
+        """Return the beat in an untrusted envelope whatever its age, or why it is invalid."""
         cached = self._beats.get(raw)
         if cached is None:
             cached = self._beats[raw] = _reason_of(self._open_beat, raw, now)

@@ -5,8 +5,9 @@ round are entered here.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower.events import ReadPeer, RoundEnded
@@ -14,12 +15,33 @@ from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease import quorum
 from sidecar.core.lease.authority_watch import Beats, BeatsRead
 from sidecar.core.lease.quorum import Agreement, NoQuorum, PeerId, Split, Vote
+from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import BLOB_MAX_BYTES
 from sidecar.core.peers.content_store import Missing
 from sidecar.core.reason import BY_CODE, Reason
 
 AGREED = "agreed"
 OBJECT_MAX_BYTES = 2 * BLOB_MAX_BYTES  # of an epoch in its envelope, or of a blob
+
+Values = Mapping[str, tuple[bytes, ...]]
+
+
+class Reply(NamedTuple):
+    """The reply of a peer with all beats in their whole form.
+
+    Attributes:
+        peer: The peer.
+        values: Redis key -> untrusted values.
+        new_beats: Its verified beats that the peer did not serve at the read before.
+        writes_accepted: Whether the peer accepted all writes.
+        asked: The read that it answers.
+    """
+
+    peer: PeerId
+    values: Values
+    new_beats: Sequence[Beat]
+    writes_accepted: bool
+    asked: ReadPeer
 
 
 class Round:
@@ -41,28 +63,24 @@ class Round:
         fetched_keys: (peer, key) that was requested -> reason to report if the content is wrong.
         acked: Peers that accepted all writes.
         is_reporting: Whether the round writes a report.
-        read_twice: Peers that were asked a second time in this round.
+        is_steady: Whether the round before it renewed the lease and found nothing wrong.
+        asked: Peer -> the latest read of its beats and orders.
+        proving_peer: The only peer that is asked for proofs, or None.
+        deferred: Peer -> its reply, which waits for those proofs. The peer counts as waiting.
+        read_twice: Peers that were asked again because a write was denied or a leaf has moved.
+        fetches_from_all: Whether a fetch was slow or brought nothing, so that all peers are asked.
+        is_settled: Whether the round has granted a lease, and each reply since was a repetition.
+        steady_ms: How long that lease lets the next round wait for a beat, or None if it does not.
         unmet: Reasons why no lease was granted, in the order of their appearance.
         is_void: Whether the trust document or a clock has changed since the round was sent. Such a
             round grants no lease.
     """
 
     __slots__ = (
-        "_no_quorum_cause",
-        "acked",
-        "faults",
-        "fetched_keys",
-        "is_reporting",
-        "is_void",
-        "jitter",
-        "number",
-        "read_twice",
-        "results",
-        "sent",
-        "unmet",
-        "verified_beats",
-        "votes",
-        "waiting",
+        "_no_quorum_cause", "acked", "asked", "deferred", "faults", "fetched_keys",
+        "fetches_from_all", "is_reporting", "is_settled", "is_steady", "is_void", "jitter",
+        "number", "proving_peer", "read_twice", "results", "sent", "steady_ms", "unmet",
+        "verified_beats", "votes", "waiting",
     )  # fmt: skip
 
     def __init__(self, number: int, sent: Now, jitter: float, peers: Sequence[PeerId]) -> None:
@@ -78,7 +96,12 @@ class Round:
         self.acked: set[PeerId] = set()
         self.unmet: dict[Reason, None] = {}
         self._no_quorum_cause: Reason | None = None
-        self.is_void = self.is_reporting = False
+        self.is_void = self.is_reporting = self.is_steady = self.fetches_from_all = False
+        self.asked: dict[PeerId, ReadPeer] = {}
+        self.proving_peer: PeerId | None = None
+        self.deferred: dict[PeerId, Reply] = {}
+        self.is_settled = False
+        self.steady_ms: int | None = None
         self.read_twice: set[PeerId] = set()
 
     def tally(self, need: int) -> Agreement | NoQuorum | Split:
@@ -97,10 +120,20 @@ class Round:
         """Forget why no lease was granted: the latest reply has brought what was missing."""
         self.unmet.clear()
 
-    def fetch(self, missing: Missing) -> list[ReadPeer]:
-        """Return the reads that fetch an object from each peer that has voted and is not busy."""
+    def fetch(self, missing: Missing, *, from_all: bool = False) -> list[ReadPeer]:
+        """Return the reads that fetch an object from peers that have voted and are not busy.
+
+        One peer is asked at first: the one that has replied first. If it is slow or lacks the
+        object, all others are asked, also for the other objects of this round.
+        """
         commands = []
+        if missing.key not in self.waiting.values():
+            self.fetches_from_all |= any(
+                (peer, missing.key) in self.fetched_keys for peer in self.votes
+            )
         for peer in self.votes:
+            if not (from_all or self.fetches_from_all) and missing.key in self.waiting.values():
+                break
             if peer not in self.waiting and (peer, missing.key) not in self.fetched_keys:
                 self.fetched_keys[peer, missing.key] = missing.mismatch
                 self.waiting[peer] = missing.key
@@ -108,6 +141,11 @@ class Round:
         if not commands and not any(key == missing.key for key in self.waiting.values()):
             self.add_unmet(missing.reason)
         return commands
+
+    @property
+    def is_fetching(self) -> bool:
+        """Whether an object is being fetched."""
+        return any(self.waiting.values())
 
     def on_fetched(self, peer: PeerId, key: str, *, is_valid: bool) -> None:
         """Add a fault if a peer served an object that does not match the digest in its key."""
@@ -156,18 +194,27 @@ class Round:
         """Return the milliseconds since the round was sent."""
         return (now.boot - self.sent.boot) // NS_PER_MS
 
-    def summary(self, outcome: str, spent_ms: int, beats: BeatsRead | None = None) -> RoundEnded:
+    def summary(
+        self,
+        outcome: str,
+        spent_ms: int,
+        beats: BeatsRead | None = None,
+        ways: Mapping[PeerId, str] | None = None,
+    ) -> RoundEnded:
         """Return what operators are told about the round."""
         first = {peer: results[0] for peer, results in self.results.items()}
-        faults = self.sorted_faults
-        return RoundEnded(self.number, first, outcome, spent_ms, faults, dict(self.results), beats)
+        faults, results = self.sorted_faults, dict(self.results)
+        return RoundEnded(self.number, first, outcome, spent_ms, faults, results, beats, ways or {})
 
     def with_faults(self, snapshot: Snapshot) -> Snapshot:
         """Return a snapshot that shows the faults and unmet conditions of this round."""
         unmet = self.sorted_unmet
         # With a quorum, each of the reasons prevents a lease, so the most lasting one is the cause.
         cause = self._no_quorum_cause or min(unmet, key=lambda one: one.retryable, default=None)
-        return replace(snapshot, faults=self.sorted_faults, unmet=unmet, cause=cause)
+        faults = self.sorted_faults
+        if (faults, unmet, cause) == (snapshot.faults, snapshot.unmet, snapshot.cause):
+            return snapshot
+        return replace(snapshot, faults=faults, unmet=unmet, cause=cause)
 
     @property
     def sorted_faults(self) -> tuple[Reason, ...]:

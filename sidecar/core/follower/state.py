@@ -19,7 +19,7 @@ Rules:
 Source: TUF 1.0.34 section 5.3.11.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
@@ -78,7 +78,6 @@ class FollowerState:
         self._beats: dict[str, ObjectMark] = {} if stored is None else dict(stored.beats)
         self._latches: tuple[Latch, ...] = () if stored is None else stored.latches
         self._seen_beats = SeenBeats(self._beats)
-        self._demanding_beats: dict[str, Beat] = {}  # issuer -> see `holds_from_beats`
         self._route_text = None if stored is None else stored.routes
         self._last_wall = 0 if stored is None else stored.last_wall
         self.clock = BeatClock()
@@ -90,6 +89,7 @@ class FollowerState:
         self.generation = 0 if stored is None else stored.generation
         self.halts = NO_HALTS
         self._latest_orders: Sequence[Order] = ()
+        self._applied: object = None  # what `apply_holds` was given last, and its results
         self.routes = NO_ROUTES
         self.dirty = False
         if stored is not None:
@@ -185,7 +185,6 @@ class FollowerState:
         assert after is not None, "stored"
         self.epoch, self._beats, self._last_wall = self._marks_under(after)
         self.clock.set_trust(self._trust, after)
-        self._demanding_beats = _keep_issuers(after, self._demanding_beats)
         self._trust, self.successor, self._stores_trust = after, None, True
         self._valid_orders = self.halts.without_void(after)
         return after
@@ -239,35 +238,18 @@ class FollowerState:
         return hardest_first((*halts, *latches, *passing))
 
     def apply_holds(self, on: Snapshot, *passing: Hold) -> Snapshot:
-        """Return a copy of a snapshot with all orders and holds."""
-        compiled = partial_halts.compile_halts(self.halts, on.epoch, on.policy, on.partial_halts)
-        return replace(on, orders=self.halts, partial_halts=compiled, holds=self.holds(*passing))
+        """Return a snapshot with all orders and holds; the same one if it has them already."""
+        sources = (self.halts, self._latches, self._trust, on.epoch, on.policy, passing)
+        if self._applied != (sources, on.orders, on.partial_halts, on.holds):
+            compiled = partial_halts.compile_halts(
+                self.halts, on.epoch, on.policy, on.partial_halts
+            )
+            on = replace(on, orders=self.halts, partial_halts=compiled, holds=self.holds(*passing))
+            self._applied = (sources, on.orders, on.partial_halts, on.holds)
+        return on
 
-    def holds_from_beats(
-        self, beats: Iterable[Beat], is_live: Callable[[Beat], bool] = lambda _: False
-    ) -> tuple[Hold, ...]:
-        """Return the holds that beats demand: to stop, or to wait for orders that are missing here.
-
-        A hold remains until its demand is met or its beat is too old to give a lease. Otherwise a
-        peer could lift the hold by serving an older beat in the next round.
-
-        Args:
-            beats: The beats that peers serve now.
-            is_live: Returns whether an earlier beat is still fresh.
-        """
-        self._demanding_beats = {
-            key: beat for key, beat in self._demanding_beats.items() if is_live(beat)
-        }
-        holds: dict[Hold, None] = {}
-        for beat in (*beats, *self._demanding_beats.values()):
-            beat_holds = self._holds_from_beat(beat)
-            holds |= dict.fromkeys(beat_holds)
-            demanding = self._demanding_beats.get(beat.issuer)
-            if beat_holds and (demanding is None or _demand_rank(beat) > _demand_rank(demanding)):
-                self._demanding_beats[beat.issuer] = beat
-        return tuple(holds)
-
-    def _holds_from_beat(self, beat: Beat) -> tuple[Hold, ...]:
+    def holds_from_beat(self, beat: Beat) -> tuple[Hold, ...]:
+        """Return the holds that a beat demands: to stop, or to wait for orders that are missing."""
         # Authorities stop naming an order when its key was revoked and a clear has settled it. So a
         # beat may name all known orders, or only those that are still valid.
         named, known, valid = beat.body.halts, self.halts, self._valid_orders
@@ -317,7 +299,7 @@ class FollowerState:
     @property
     def is_quarantined(self) -> bool:
         """Whether a conflict has not been cleared yet."""
-        cleared = self._cleared_evidence()
+        cleared = self._cleared_evidence() if self._latches else ()
         return any(latch.evidence not in cleared for latch in self._latches)
 
     def name_evidence(self, status: events.LocalStatus) -> events.LocalStatus:
@@ -389,8 +371,3 @@ def _keep_issuers(trust: Trust, by_issuer: Mapping[str, V]) -> dict[str, V]:
 
 def _is_other(one: Mark, two: Mark) -> bool:
     return one.seq == two.seq and one.sha256 != two.sha256
-
-
-def _demand_rank(beat: Beat) -> tuple[int, bool, int]:
-    """Return a sort key: a beat that names more orders demands more."""
-    return (beat.body.halts.seq, beat.body.state == "halt", beat.body.issued_at)

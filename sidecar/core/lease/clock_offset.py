@@ -14,7 +14,7 @@ from collections import deque
 
 from sidecar.core.instant import NS_PER_MS, Now
 
-SAMPLES_MAX = 6
+SAMPLES_MAX = 24  # so many rounds take to read at every distance from a beat
 PRECISION_MS = 100  # limits that are closer together than this count as one value
 
 

@@ -4,8 +4,9 @@ Rules:
 
 * If the difference between the clocks changes by more than a step from one comparison to the next,
   the wall clock was set. The lease is revoked (EG105).
-* If a comparison is more than half a `ttl` late, the process or the machine was suspended, and the
-  lease is revoked as well (EG107).
+* Each round and each order check compares the clocks, at least four times in a `ttl`. If there was
+  no comparison for more than half a `ttl`, the process or the machine was suspended, and the lease
+  is revoked as well (EG107).
 * If the wall clock is behind the time in the stored state by more than the skew, it was wrong then
   or is wrong now. No lease is granted (EG106).
 
@@ -16,7 +17,7 @@ from sidecar.core.instant import NS_PER_MS, Now, WallMs
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.reason import Reason
 
-PERIOD_MS = 100  # from one comparison to the next
+PERIOD_MS = 100  # of a gap between two comparisons that does not count as a pause
 
 
 class ClockWatch:

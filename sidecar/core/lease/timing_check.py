@@ -8,6 +8,11 @@ With the freshness `nonce`, the skew does not matter, but a report has to reach 
 
     ttl * (1 - drift)  >  poll + (MISSES + 1) * interval + 2 * publish + poll + 2 * timeout
 
+While beats arrive, a sidecar reads them only once in each interval (`follower/reading/pace.py`).
+After a lost beat it reads each `poll` again, so only the first `poll` of the second inequality
+grows, to that longer pause. If the inequality is then false, the sidecar keeps reading each `poll`.
+So the longer pause makes no configuration and no profile invalid.
+
 Unknown times count as 0, so each reported problem is real.
 """
 
@@ -27,12 +32,14 @@ class Intervals:
         publish_ms: Timeout of the authority for reading the peers, and again for writing to them.
         poll_ms: From round to round of a sidecar.
         timeout_ms: Timeout of the sidecar for a reply.
+        steady_ms: From round to round while beats arrive, if that is longer than `poll_ms`.
     """
 
     interval_ms: int = 0
     publish_ms: int = 0
     poll_ms: int = 0
     timeout_ms: int = 0
+    steady_ms: int = 0
 
 
 def problem(terms: LeaseTerms, intervals: Intervals) -> str | None:
@@ -41,8 +48,9 @@ def problem(terms: LeaseTerms, intervals: Intervals) -> str | None:
     With the freshness `both`, only the first problem is returned.
     """
     once = intervals.poll_ms + intervals.timeout_ms
+    to_authority = max(intervals.poll_ms, intervals.steady_ms) + intervals.timeout_ms
     wanted: list[tuple[Freshness, int, int]] = [
-        ("clock", terms.skew_ms, once), ("nonce", 0, 2 * once),
+        ("clock", terms.skew_ms, once), ("nonce", 0, to_authority + once),
     ]  # fmt: skip
     for anchor, skew_ms, rest_ms in wanted:
         if terms.freshness in (anchor, "both"):

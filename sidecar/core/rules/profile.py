@@ -53,7 +53,7 @@ class LeaseBody(Strict, frozen=True):
 class TimingBody(Strict, frozen=True):
     """The intervals for which `ttl_ms` was calculated.
 
-    `poll_ms` is also the maximum interval of a sidecar's rounds.
+    `poll_ms` is also the maximum pause between two reads of the peers by a sidecar.
     """
 
     interval_ms: DurationMs
@@ -127,7 +127,8 @@ class Profile:
         ttl_ms: Maximum duration of a lease; None to use the local configuration.
         skew_ms: Minimum difference between wall clocks that must be tolerated.
         interval_ms: Maximum interval of beats for which the profile was calculated; None for any.
-        poll_ms: Maximum interval of rounds; None to use the local configuration.
+        poll_ms: Maximum pause between two reads of the peers; None to use the local configuration.
+        publish_ms: Timeout of authorities for which the profile was calculated; None if unknown.
         peers: Minimum number of peers.
         read: Minimum number of peers that must agree.
         write: Minimum number of peers that must acknowledge a write.
@@ -150,6 +151,7 @@ class Profile:
     skew_ms: int = 0
     interval_ms: int | None = None
     poll_ms: int | None = None
+    publish_ms: int | None = None
     peers: int = 0
     read: int = 0
     write: int = 0
@@ -274,6 +276,7 @@ def _compile(body: ProfileBody, raw: bytes) -> Profile:
         skew_ms=_or_zero(lease.skew_ms),
         interval_ms=body.timing.interval_ms,
         poll_ms=body.timing.poll_ms,
+        publish_ms=body.timing.publish_ms,
         peers=body.quorum.n,
         read=body.quorum.r,
         write=body.quorum.w,

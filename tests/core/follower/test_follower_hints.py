@@ -3,6 +3,7 @@
 import pytest
 
 from sidecar.core.follower import events as ev
+from sidecar.core.follower.reading.pace import AFTER_ORDERS_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.reason import Reason
 from tests.builders import now
@@ -48,7 +49,7 @@ def test_a_hint_between_rounds_reads_the_orders_of_that_peer_and_then_begins_one
     assert (read.peer, read.round, read.strings) == (A, GLANCE, ())
     commands = rig.handle(ev.PeerReplied(A, GLANCE, make_reply(orders=[HALT])), now(110))
     assert rig.gate.closed_reason is Reason.HALT_GLOBAL
-    assert of_type(commands, ev.WakeAfter) == [ev.WakeAfter(0)]
+    assert of_type(commands, ev.WakeAfter) == [ev.WakeAfter(AFTER_ORDERS_MS)]
 
 
 def test_a_round_begins_although_the_read_of_orders_failed() -> None:

@@ -96,7 +96,7 @@ def test_a_less_restrictive_profile_does_not_extend_the_local_terms() -> None:
     lease = world.rig.lease
     assert lease is not None
     assert lease.deadline == boot_ns(4000 - 500 - 1)
-    assert world.rig.follower._lease_evaluator.poll_ms == 200, "of each number the tighter one"
+    assert world.rig.follower._lease_evaluator.pace.poll_ms == 200, "of each number the tighter one"
 
 
 def test_a_lease_needs_the_content_of_its_profile() -> None:
@@ -267,7 +267,7 @@ def test_the_profile_of_one_epoch_does_not_hide_the_next() -> None:
     assert world.rig.lease is not None
     assert (world.rig.lease.epoch_seq, world.rig.lease.anchor) == (after.seq, "clock")
     assert world.rig.gate.profile.name == "baseline"
-    assert world.rig.follower._lease_evaluator.poll_ms == 250
+    assert world.rig.follower._lease_evaluator.pace.poll_ms == 250
     assert world.rig.follower._lease_evaluator.content_store._profiles == {}
 
 

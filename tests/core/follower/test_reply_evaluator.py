@@ -5,10 +5,9 @@ from typing import Any
 
 import pytest
 
-from sidecar.core.follower.events import PeerReplied
 from sidecar.core.follower.follower_config import FollowerConfig
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator
-from sidecar.core.follower.reply_evaluator import READ_MAX_BYTES, EvaluatedReply, ReplyEvaluator
+from sidecar.core.follower.reply_evaluator import EvaluatedReply, ReplyEvaluator
 from sidecar.core.follower.round import Round
 from sidecar.core.follower.state import JUMP_MAX, FollowerState
 from sidecar.core.instant import WallMs
@@ -24,7 +23,6 @@ from tests.core.follower.rig import FIRST, HALT, NEXT, TRUST, beat, make_reply
 from tests.core.follower.test_follower_trust import next_trust
 
 A = PeerId("a")
-WRITES = (("HSET", "k", "f", b"v"),)
 
 
 class EvaluatorWithState:
@@ -38,38 +36,21 @@ class EvaluatorWithState:
         self.granting = LeaseEvaluator(TRUST, config, self.accepted, WallMs(0))
         self.hearing = ReplyEvaluator(self.accepted, self.granting)
 
+    @property
+    def proof_fields(self) -> tuple[tuple[str, str], ...]:
+        assert self.granting.reporter is not None
+        return self.granting.reporter.proof_fields(A, self.hearing.verifier.issuers)
+
     def evaluate(
         self, *beats: bytes, more: Mapping[str, tuple[bytes, ...]] | None = None
     ) -> EvaluatedReply:
         found = {**make_reply(*beats), **(more or {})}
-        return self.hearing.evaluate(PeerReplied(A, 1, found), now())
+        return self.hearing.evaluate(A, found, now())
 
 
 @pytest.fixture
 def ear() -> EvaluatorWithState:
     return EvaluatorWithState()
-
-
-def test_a_round_reads_beats_halts_and_the_next_trust_document(ear: EvaluatorWithState) -> None:
-    asked = ear.hearing.read_round(A, 7, ())
-    issuers = sorted(builders.signer(Role.BEAT, number).key_id for number in (1, 2))
-    beats = tuple(redis_keys.beat_key("test", issuer) for issuer in issuers)
-    assert asked.strings == (*beats, redis_keys.trust_key("test", 2))
-    assert (asked.hashes, asked.round) == ((redis_keys.halts_key("test"),), 7)
-    assert (asked.max_bytes, asked.fields, asked.writes) == (READ_MAX_BYTES, (), ())
-
-
-def test_with_a_report_its_proofs_are_read_too(ear: EvaluatorWithState) -> None:
-    asked = ear.hearing.read_round(A, 7, WRITES)
-    assert asked.writes == WRITES
-    assert len(asked.fields) == 2
-    assert EvaluatorWithState(identity=None).hearing.read_round(A, 7, ()).fields == ()
-
-
-def test_a_read_outside_a_round_reads_only_orders(ear: EvaluatorWithState) -> None:
-    asked = ear.hearing.read_orders(A, 0)
-    assert (asked.strings, asked.hashes) == ((), (redis_keys.halts_key("test"),))
-    assert (asked.writes, asked.fields) == ((), ())
 
 
 def test_a_valid_beat_is_usable_without_a_fault(ear: EvaluatorWithState) -> None:
@@ -95,7 +76,7 @@ def test_an_unusable_beat_has_a_fault(ear: EvaluatorWithState, raw: bytes, reaso
     found = (
         ear.evaluate(raw)
         if raw != b"{}"
-        else ear.evaluate(more={ear.hearing.read_round(A, 1, ()).strings[0]: (raw,)})
+        else ear.evaluate(more={ear.hearing.verifier.keys_to_read()[0][0]: (raw,)})
     )
     assert (found.beats, found.faults, found.results[0]) == ((), (reason,), reason.code)
 
@@ -114,8 +95,8 @@ def test_a_stale_beat_below_the_mark_is_a_rollback(ear: EvaluatorWithState) -> N
 def test_an_invalid_proof_is_a_fault_but_a_beat_with_a_fresh_date_stays_usable(
     ear: EvaluatorWithState,
 ) -> None:
-    key = redis_keys.field_name(*ear.hearing.read_round(A, 1, WRITES).fields[0])
-    other = redis_keys.field_name(*ear.hearing.read_round(A, 1, WRITES).fields[1])
+    key = redis_keys.field_name(*ear.proof_fields[0])
+    other = redis_keys.field_name(*ear.proof_fields[1])
     lies = {key: (b"{}",), other: (b"{}",)}
     found = ear.evaluate(beat(FIRST, 1), more=lies)
     assert len(found.beats) == 1
@@ -156,14 +137,14 @@ def test_after_a_new_trust_document_the_version_after_it_is_read(ear: EvaluatorW
     second = next_trust(TRUST, floors=Floors(epoch=Mark(seq=1, sha256="1" * 64), beat={}, halt=0))
     ear.granting.set_trust(second)
     ear.hearing.set_trust(second)
-    assert ear.hearing.read_round(A, 1, ()).strings[-1] == redis_keys.trust_key("test", 3)
+    assert ear.evaluate(more={redis_keys.trust_key("test", 3): (b"junk",)}).faults
     assert ear.evaluate(beat(FIRST, 1)).faults == (Reason.ROLLBACK,), "names the document before"
 
 
 def test_all_faults_of_a_peer_are_reported(ear: EvaluatorWithState) -> None:
     """The beat of one authority is stale, and the proof of another is invalid."""
-    key = redis_keys.field_name(*ear.hearing.read_round(A, 1, WRITES).fields[0])
-    other = redis_keys.field_name(*ear.hearing.read_round(A, 1, WRITES).fields[1])
+    key = redis_keys.field_name(*ear.proof_fields[0])
+    other = redis_keys.field_name(*ear.proof_fields[1])
     lies = {key: (b"{}",), other: (b"{}",)}
     found = ear.evaluate(beat(FIRST, 1, -4000, number=1), beat(FIRST, 1, number=2), more=lies)
     assert found.results == (Reason.BEAT_STALE.code, Reason.NONCE_PROOF_INVALID.code)

@@ -105,7 +105,7 @@ def test_a_stored_halt_outlives_the_key_that_signed_it() -> None:
 
 def holds_demanded_by(memory: FollowerState, halts: OrderSet, state: str = "run") -> list[Reason]:
     beat, _ = make_beat(9, orders=halts, state=state)
-    return [hold.reason for hold in memory.holds_from_beats([beat])]
+    return [hold.reason for hold in memory.holds_from_beat(beat)]
 
 
 def test_a_beat_that_names_the_known_orders_demands_no_hold(fresh: FollowerState) -> None:

@@ -1,0 +1,1 @@
+"""What closes the gate although it may have a lease."""
