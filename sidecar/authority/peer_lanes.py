@@ -115,6 +115,9 @@ async def _send(peer: PeerLike, command: PeerCommand, tag: bytes) -> Event:
     if isinstance(command, WritePeer):
         await peer.write(command.commands, tag)
         return PeerWrote(command.peer, command.round)
+    if isinstance(command, AskPeer) and not command.commands:
+        await asyncio.sleep(0)
+        return PeerAnswered(command.peer, command.round, ())
     if isinstance(command, AskPeer):
         replies = await peer.run(command.commands, command.max_bytes, tag, command.value_max_bytes)
         return PeerAnswered(command.peer, command.round, replies)

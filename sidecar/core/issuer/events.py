@@ -184,7 +184,7 @@ class AskPeer:
         peer: The peer.
         round: Number to repeat in the reply.
         lane: Batches of different lanes can run at the same time, on connections of their own.
-        commands: Redis commands with their arguments.
+        commands: Redis commands with their arguments. Without any, the issuer only wants to pause.
         max_bytes: Limit of all replies together.
         value_max_bytes: Limit of one value.
     """

@@ -20,6 +20,8 @@ class Batch:
     value_max_bytes: int = VALUE_MAX_BYTES
 
 
+PAUSE = Batch(())  # lets other work run; the driver answers it without asking the peer
+
 Replies = Sequence[BatchReply] | None  # one for each command; None if the batch has failed
 
 # Yields a batch and receives its replies, or yields None to wait for the next read.

@@ -195,8 +195,9 @@ class FleetReader:
             is_cleaning = may_write and (not reads.hash.is_crowded or self._reads % 2 == 0)
             last = reads.cleanup if is_cleaning else reads.hash_search
             for task in (reads.known_pods, reads.known_hash, reads.pod_search, last):
-                if not task.is_waiting:
-                    is_short = self._interval_ms and task is reads.pod_search
+                is_short = self._interval_ms and task is reads.pod_search
+                # A search with work left over goes on after the beat.
+                if not task.is_waiting and not (is_short and task.next_batch):
                     task.sent, task.sent_max = 0, SEARCH_BATCHES if is_short else BATCHES_MAX
                     task.until = now.boot + self._times_ms[task.lane] * NS_PER_MS
                     asks += self._start(task, self._waiting)
@@ -206,11 +207,11 @@ class FleetReader:
         """Return the first batches of the work between beats: searching and verifying.
 
         The work ends before the next beat is due. It takes at most half of an interval, except at
-        the beginning of a burst of new pods. If beats are late, it still gets a little time,
+        the beginning of a burst of new pods. If beats are late, it still gets some time,
         because otherwise all reports would become too old.
         """
         eighth_ns, asks = self._interval_ms * NS_PER_MS // 8, []
-        before_next = max(self._began + 7 * eighth_ns, now.boot + eighth_ns)
+        before_next = max(self._began + 7 * eighth_ns, now.boot + 2 * eighth_ns)
         self._busy_reads = self._busy_reads + 1 if self.unread else 0
         eighths = 8 if 0 < self._busy_reads <= BURST_READS else 4
         for task in (reads.pod_search for reads in self._asked.values()):

@@ -4,8 +4,9 @@ Rules:
 
 * Known pods are read by name, so other keys can't hide them. GETRANGE limits each value before the
   peer sends it. A report is read only if its name is new, or if a nonce entry names an unknown one.
-* An authority reads in small batches, in turn by service, and verifies each reply before it sends
-  the next batch. So no service can delay a beat, however slow the machine is.
+* An authority reads in batches, in turn by service, and verifies each reply in small slices before
+  it sends the next batch. So no service can delay a beat, however slow the machine is. Batches grow
+  while more reports wait, so that a distant peer does not limit their rate.
 * A name becomes known if its report is valid and says the service of the key. It stays known while
   its report is missing on the peer.
 * If an instance has two names, the one that its report confirms counts (`name_proof.py`). If it
@@ -17,7 +18,7 @@ Rules:
 
 import math
 from collections import Counter, defaultdict
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Sequence
 from operator import attrgetter
 
 from sidecar.core.envelope import KeyId
@@ -25,7 +26,7 @@ from sidecar.core.instant import BootNs
 from sidecar.core.issuer.fleet import Fleet, Member, Offer
 from sidecar.core.issuer.instances.turns import in_turn
 from sidecar.core.issuer.reading import pod_search
-from sidecar.core.issuer.reading.batches import Batch, Replies, Steps
+from sidecar.core.issuer.reading.batches import PAUSE, Batch, Replies, Steps
 from sidecar.core.issuer.reading.known_pods import (
     KnownPod,
     KnownPods,
@@ -41,7 +42,8 @@ from sidecar.core.peers import name_proof
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import BatchReply
 
-BATCH_REPORTS = 64  # in one batch of an authority: 13 ms of verifying
+BATCH_REPORTS = 64  # in the first batch of an authority, and in each slice: 13 ms of verifying
+BATCH_SLICES = 8  # in its largest batch
 POSTPONED_READS = 8  # a name that did not become known is tried again after this many reads
 SILENT_PART = 3  # a name is silent without a new entry for this part of a lease
 
@@ -79,6 +81,7 @@ class PodReads:
         self._began = BootNs(0)
         self._read = self._due_left = self._new_left = self._due_read = 0
         self._unchecked = self._invalid = 0
+        self._slices = 1  # in the next batch of `read_new`
         self.reads_for_all = 1  # how many reads it takes at present for the reports that are due
 
     @property
@@ -120,26 +123,26 @@ class PodReads:
         pod.is_due = True
         self._wanted.append(pod)
 
-    def read_due(self) -> Generator[Batch, Replies, None]:
-        """Read one batch of the reports that are due."""
+    def read_due(self, slices: int = 1) -> Generator[Batch, Replies, None]:
+        """Read one batch of the reports that are due. A command reads all of them."""
         if not self._due:
             self._due = in_fair_order(self._wanted, attrgetter("checked_at"))[::-1]
             self._wanted = []
-        count = self._due_left if self._only_reports else min(self._due_left, BATCH_REPORTS)
+        count = self._due_left if self._only_reports else slices * BATCH_REPORTS
         pods: list[KnownPod] = []
         verified = self._fleet.verifier.early_hints
-        while self._due and len(pods) < count:
+        while self._due and len(pods) < min(count, self._due_left):
             if (pod := self._due.pop()).entry[:HINT_BYTES] not in verified:
                 pods.append(pod)
         self._due_left -= len(pods)
         replies = (yield Batch([get_report(pod.keys) for pod in pods])) if pods else ()
         if replies is None:
-            self._due_left = 0
+            self._due_left, self._slices = 0, 1
             return
         self._due_read += len(pods)
-        for pod, reply in zip(pods, replies, strict=True):
+        for pod in pods:
             pod.checked_at, pod.is_due = self._began, False
-            self._offer(pod.keys, reply, None)
+        yield from self._offer([pod.keys for pod in pods], replies, [None] * len(pods))
 
     def read_new(self) -> Steps:
         """Look for new names and read their reports, in turn with the reports that are due."""
@@ -147,11 +150,16 @@ class PodReads:
             if self.search.is_due:
                 self.search.on_replies((yield self.search.next_batch()))
             is_last = self._only_reports and self.search.is_pass_over
-            has_read = yield from self._read_waiting(self._new_left if is_last else BATCH_REPORTS)
+            count = self._new_left if is_last else self._slices * BATCH_REPORTS
+            has_read = yield from self._read_waiting(count)
             if self.has_due and not self._only_reports:
-                yield from self.read_due()
+                yield from self.read_due(self._slices)
             elif not has_read and not self.search.is_due:
+                self._slices = 1
                 yield None
+                continue
+            has_more = self.has_due or self.search.unread
+            self._slices = min(2 * self._slices, BATCH_SLICES) if has_more else 1
 
     def offers(self) -> list[Offer]:
         """Return the reports that were read, in the order in which they are to be verified."""
@@ -217,11 +225,13 @@ class PodReads:
         self._new_left -= len(new)
         replies = yield Batch([*map(get_entry, new), *map(get_report, new)])
         if replies is None:
-            self._unchecked += len(new)
+            self._unchecked, self._slices = self._unchecked + len(new), 1
             return False
-        for pod, entry, raw in zip(new, replies, replies[len(new) :], strict=False):
-            is_entry = isinstance(entry, bytes) and len(entry) == ENTRY_BYTES
-            self._offer(pod, raw, entry if isinstance(entry, bytes) and is_entry else b"")
+        entries = [
+            entry if isinstance(entry, bytes) and len(entry) == ENTRY_BYTES else b""
+            for entry in replies[: len(new)]
+        ]
+        yield from self._offer(new, replies[len(new) :], entries)
         return True
 
     def _is_new(self, pod: PodKeys) -> bool:
@@ -233,11 +243,16 @@ class PodReads:
             and (tried_in is None or self._read - tried_in >= POSTPONED_READS)
         )
 
-    def _offer(self, keys: PodKeys, reply: BatchReply, entry: bytes | None) -> None:
-        if isinstance(reply, bytes) and reply:  # GETRANGE returns nothing for a missing key
-            self._found[keys] = Offer(reply, keys.service), entry
-            if not self._only_reports:
-                self._fleet.verifier.verify_early(reply)
+    def _offer(
+        self, names: Sequence[PodKeys], raws: Sequence[BatchReply], entries: Sequence[bytes | None]
+    ) -> Generator[Batch, Replies, None]:
+        for at, (keys, raw, entry) in enumerate(zip(names, raws, entries, strict=True)):
+            if at and at % BATCH_REPORTS == 0 and not self._only_reports:
+                yield PAUSE
+            if isinstance(raw, bytes) and raw:  # GETRANGE returns nothing for a missing key
+                self._found[keys] = Offer(raw, keys.service), entry
+                if not self._only_reports:
+                    self._fleet.verifier.verify_early(raw)
 
     def _bind(
         self, keys: PodKeys, report: Report, member: Member, entry: bytes, now: BootNs

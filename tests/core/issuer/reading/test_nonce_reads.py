@@ -1,5 +1,7 @@
 """An authority reads nonces from one peer in turn, and reports only when they are new."""
 
+import itertools
+
 import pytest
 
 from sidecar.core.follower.events import PeerFailed
@@ -135,7 +137,9 @@ def test_most_new_reports_are_verified_after_the_beat_and_count_in_the_next() ->
     world.before = lambda _: verified.append((world.issuer.tree, world.issuer.fleet.verified))
     assert world.must_beat().body.fleet.size == 64
     assert max(count for tree, count in verified if tree is None) == 64
-    assert world.issuer.fleet.verified == 200
+    counts = [count for _, count in verified] + [world.issuer.fleet.verified]
+    assert (max(b - a for a, b in itertools.pairwise(counts)), counts[-1]) == (64, 200)
+    assert max(len(one.commands) for one in world.log if isinstance(one, AskPeer)) == 2 * 128
     made = world.must_beat()
     assert all(pod.is_covered(made) for pod in pods)
 
