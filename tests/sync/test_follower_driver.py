@@ -212,7 +212,7 @@ async def test_a_failed_peer_is_reported_and_the_others_are_enough(rig: Rig) -> 
 
 
 async def test_many_hints_never_start_overlapping_rounds(rig: Rig) -> None:
-    await rig.rounds(1)
+    await rig.rounds(2)  # the second one finds no new beat, so no order checks follow it
     before = rig.peers[PEERS[0]].reads
     ended = await rig.rounds(3)
     assert rig.peers[PEERS[0]].reads - before <= 2 * len(ended)
