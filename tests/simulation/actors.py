@@ -35,7 +35,12 @@ from tests.simulation.machine import Machine
 from tests.simulation.network import Network
 from tests.simulation.promise import Promise
 from tests.simulation.rounds import short_beats
-from tests.simulation.rounds.connection import Connection, Result, as_old_sidecar_reads, asks_again
+from tests.simulation.rounds.connection import (
+    Connection,
+    Result,
+    as_old_sidecar_reads,
+    repeated_peers,
+)
 from tests.simulation.scenario import Scenario
 from tests.simulation.seen import Seen, Sent
 from tests.simulation.truth import Made, Truth
@@ -43,9 +48,11 @@ from tests.simulation.world import World
 
 if TYPE_CHECKING:
     from sidecar.core.lease.quorum import PeerId
+    from tests.simulation.peers import Found
 
 PERMIT = "permit"  # in the tally, beside the codes of the reasons
 GLANCE = 0  # number of reads that belong to no round
+COMPARING = (ev.Ticked, ev.CheckDue)  # events at which the clocks are compared
 HINT_GAP_NS = 50 * NS_PER_MS  # from one hint of a peer to the next that is heard
 HEADS = tuple(
     RequestHead(b"POST", path, path, ((b"x-model", model), (b"x-tenant", tenant)))
@@ -93,6 +100,7 @@ class SimulatedSidecar(Machine):
         self._timers: Counter[str] = Counter()  # how often each has been set
         self._drawn = b""  # the latest nonce
         self._connections: dict[PeerId, Connection] = {}
+        self._uncounted: dict[PeerId, Found] = {}  # replies to the current round
         self._gate = Gate()
         self._follower: Follower
         self._handled: Sent  # of the event under way
@@ -125,6 +133,7 @@ class SimulatedSidecar(Machine):
         self._life += 1
         self.seen.restarted(stored, (self.name, self._life), trust)
         self.up = True
+        self._uncounted = {}
         self._connections = {
             peer: Connection(self._on_result, partial(self._now_or_later, self._life))
             for peer in self._setting.peers
@@ -134,8 +143,7 @@ class SimulatedSidecar(Machine):
         self.troubled_ns = self._world.now_ns
         self._say(f"starts, {'first boot' if stored is None else _told(stored)}")
         self._publish(self._follower.snapshot)
-        self._feed(self._due())
-        self._tick()
+        self._begin_round()
 
     def _named(self, config: FollowerConfig) -> FollowerConfig:
         """Return the settings with an identity of this process."""
@@ -167,8 +175,12 @@ class SimulatedSidecar(Machine):
         self._truth.nonces[self._drawn] = drawn
         return nonce
 
-    def _due(self) -> ev.RoundDue:
-        return ev.RoundDue(self._world.rng.random(), self._nonce())
+    def _begin_round(self) -> None:
+        """Compare the clocks and start a round, as the real driver does."""
+        self._feed(ev.Ticked())
+        self._now_or_later(
+            self._life, lambda: self._feed(ev.RoundDue(self._world.rng.random(), self._nonce()))
+        )
 
     def hinted(self, peer: "PeerId") -> None:
         """Deliver a hint of a peer, which may be late or lost."""
@@ -183,18 +195,6 @@ class SimulatedSidecar(Machine):
 
         life = self._life
         self._network.hint(self.name, peer, lambda: self._now_or_later(life, heard))
-
-    def _tick(self) -> None:
-        scenario, now = self._scenario, self.clocks.now()
-        fresh.ticked(
-            self.seen,
-            now,
-            self._world.now_ns,
-            nonce=scenario.freshness == "nonce",
-            ttl_ms=scenario.ttl_ms,
-        )
-        self._feed(ev.Ticked())
-        self._later(fresh.TICK_MS * NS_PER_MS, self._tick)
 
     def _refuse(self, error: ProtocolError) -> None:
         """Deny all requests because of corrupt state, until operators replace the machine."""
@@ -226,6 +226,8 @@ class SimulatedSidecar(Machine):
 
     def _handle(self, event: ev.Event) -> list[ev.Command]:
         now = self.clocks.now()
+        if isinstance(event, COMPARING):
+            fresh.ticked(self.seen, now, self._world.now_ns, self._scenario)
         self._handled = Sent(now, self._world.now_ns, self.clocks.right)
         return self._follower.handle(event, now)
 
@@ -234,9 +236,9 @@ class SimulatedSidecar(Machine):
             case ev.ReadPeer():
                 self._read(command)
             case ev.WakeAfter(delay_ms=delay_ms):
-                self._set_timer("round", delay_ms, self._due)
+                self._set_timer("round", delay_ms, self._begin_round)
             case ev.CheckAfter(delay_ms=delay_ms):
-                self._set_timer("check", delay_ms, ev.CheckDue)
+                self._set_timer("check", delay_ms, lambda: self._feed(ev.CheckDue()))
             case ev.Store():
                 self.seen.storing_round = max(self.seen.sent, default=0)
                 self._store(command, self._stored)
@@ -256,13 +258,10 @@ class SimulatedSidecar(Machine):
             case ev.LifecycleTrace():
                 pass
 
-    def _set_timer(self, name: str, delay_ms: int, event: Callable[[], ev.Event]) -> None:
+    def _set_timer(self, name: str, delay_ms: int, action: Callable[[], None]) -> None:
         self._timers[name] += 1
         this = self._timers[name]
-        self._later(
-            delay_ms * NS_PER_MS,
-            lambda: self._feed(event()) if this == self._timers[name] else None,
-        )
+        self._later(delay_ms * NS_PER_MS, lambda: action() if this == self._timers[name] else None)
 
     def _stored(self, answer: ev.Stored | ev.StoreFailed) -> None:
         if isinstance(answer, ev.Stored) and self.disk is not None:
@@ -291,13 +290,18 @@ class SimulatedSidecar(Machine):
         self._network.read(self.name, want, self._alive(answered), self._alive(failed))
 
     def _on_result(self, result: Result) -> None:
-        commands = self._handle(result)
+        commands, seen, truth = self._handle(result), self.seen, self._truth
         if isinstance(result, ev.PeerReplied):
-            found = short_beats.as_whole(result.values, self._truth.wholes)
-            if result.round == GLANCE or asks_again(result, commands):
-                self.seen.ordered(self._truth, found.get(self._truth.halts_key, ()))
-            else:
-                self.seen.shown(self._truth, result.round, result.peer, found, self._is_live)
+            found = short_beats.as_whole(result.values, truth.wholes)
+            seen.ordered(truth, found.get(truth.halts_key, ()))
+            if result.round != GLANCE:
+                self._uncounted = {result.peer: found} | self._uncounted
+        # A reply does not count if its peer is read again, and not yet while it waits for proofs.
+        current, repeated = self._follower._round, repeated_peers(commands)
+        for peer in [peer for peer in self._uncounted if peer not in current.deferred]:
+            found = self._uncounted.pop(peer)
+            if peer not in repeated:
+                seen.shown(truth, current.number, peer, found, self._is_live)
         self._carry_out(commands, self._execute, self._check)
 
     def _is_live(self, beat: Beat) -> bool:

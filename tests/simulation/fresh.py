@@ -13,10 +13,11 @@ from sidecar.core.objects.halt import Order
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from tests.simulation.look import Look, violated
+from tests.simulation.scenario import Scenario
 from tests.simulation.seen import Seen
 from tests.simulation.truth import WHOLE, Made
 
-TICK_MS = 100  # from one look at the clocks to the next, by design
+TICK_MS = 100  # how much longer than half a ttl a sidecar may take to compare its clocks again
 STEP_MS = 250  # how far they may part in between: what sidecars here are told
 
 
@@ -59,14 +60,15 @@ def n1_deadlines_hold_in_true_time(look: Look, lease: Lease, made: Made) -> None
             violated("N1", f"{look.name}: {clock} deadline {late_ms:.6f} ms after signing + ttl")
 
 
-def ticked(seen: Seen, now: Now, true_ns: int, *, nonce: bool, ttl_ms: int) -> None:
+def ticked(seen: Seen, now: Now, true_ns: int, scenario: Scenario) -> None:
     """Before a tick is handled, calculate whether a clock has jumped since the last one."""
     before, seen.ticked = seen.ticked, now
     if before is None:
         return
     boot_ms = (now.boot - before.boot) / NS_PER_MS
     apart_ms = abs(now.wall - before.wall - boot_ms)
-    if boot_ms > TICK_MS + ttl_ms / 2 or (apart_ms > STEP_MS and not nonce):
+    has_stepped = apart_ms > STEP_MS and scenario.freshness != "nonce"
+    if has_stepped or boot_ms > TICK_MS + scenario.ttl_ms / 2:
         seen.stepped_ns = true_ns
         seen.forget(true_ns)
 

@@ -242,7 +242,8 @@ class SimulatedPeer:
             return self.get(strings, (), rng, stale=False)
         if self.lie == "short-beats":
             honest = self.get(strings, hashes, rng, stale=False)
-            for key in (key for key in strings if short_beats.SHORT in key):
+            # A sidecar reads the short form alone only after it was right.
+            for key in (key for key in strings if short_beats.SHORT in key and rng.random() < 0.4):
                 said = self._library.false_short_beat(key, rng)
                 honest[key] = () if said is None else (said,)
             return honest

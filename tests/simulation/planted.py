@@ -114,7 +114,7 @@ LEASES = (
         (FollowerState.is_newer, "beat.seq > mark.seq", "beat.seq >= mark.seq"),
         (LeaseCandidates.offer, "beat.seq > candidate", "beat.seq >= candidate"),
         (LeaseEvaluator._choose_leases, "best[-1].beat.sha256 == current.beat.sha256", "False"),
-    ], "I5", {"drift_ppm": 20_000}),
+    ], "I5", {"drift_ppm": 20_000}, 7),
     Planted("nonce_counted_from_the_send", "A lease by nonce counts from the send of its round.", [
         (lease.grant, "nonce.boot, ttl_ms, terms), WallMs(nonce.wall",
          "sent.boot, ttl_ms, terms), WallMs(sent.wall"),
@@ -137,7 +137,7 @@ LEASES = (
     ], "I2", {"authority_stops": True}),
     Planted("boot_clock_alone", "A machine that was stopped continues after the wall deadline.", [
         (gate.closed_reason, " or now.wall >= lease.wall_deadline", ""),
-    ], "I2", {"stop_every_ms": 700, "stop_synced": True}, 5),
+    ], "I2", {"stop_every_ms": 700, "stop_synced": True}, 6),
     Planted("wall_clock_alone", "A wall clock that is set back extends the lease.", [
         (gate.closed_reason, "now.boot >= lease.deadline or ", ""),
     ], "I2", {"creep_every_ms": 500, "authority_stops": True, "faults_ms": 3000}, 8),
@@ -194,10 +194,10 @@ EPOCHS = (
         (FollowerState.is_rollback, "named.seq < self.epoch.seq", "False"),
     ], "I3", {
         "thief": "beat", "theft_every_ms": 100, "advance_every_ms": 500, "authority_stops": True,
-    }, 2),
+    }, 3),
     Planted("newer_epoch_forgotten_in_the_store", "During a store, newer epochs are ignored.", [
         (Follower._publish_lease, "superseded or ", ""),
-    ], "R6", {"advance_every_ms": 300, "store_ms": 60.0, "slow_rate": 0.2}, 14),
+    ], "R6", {"advance_every_ms": 300, "store_ms": 60.0, "slow_rate": 0.2}, 17),
 )  # fmt: skip
 
 STORED_STATE = (
@@ -205,7 +205,7 @@ STORED_STATE = (
         (FollowerState.__init__, "{} if stored is None else dict(stored.beats)", "{}"),
         (FollowerState.__init__,
          "None if stored is None else _apply_floor(stored.epoch, trust, fallen=False)", "None"),
-    ], "I5", {"crash_every_ms": 500}),
+    ], "I5", {"crash_every_ms": 500}, 2),
     Planted("latches_forgotten", "A restart ends latched holds.", [
         (FollowerState.__init__, "() if stored is None else stored.latches", "()"),
     ], "S5", {"twin_every_ms": 500, "crash_every_ms": 500}),
@@ -216,7 +216,7 @@ STORED_STATE = (
     Planted("digest_not_compared", "The digest of the state file is not checked.", [
         (high_water_marks.decode, 'if line != canonical.digest(body).encode() + b"\\n":',
          "if False:"),
-    ], "S8", {**TORN, "crash_every_ms": 300}, 10),
+    ], "S8", {**TORN, "crash_every_ms": 300}, 11),
     Planted("published_before_stored", "A lease is published before the state is stored.", [
         (Follower._try_lease, "self._store_state(grant)",
          "[*self._store_state(grant), *self._publish_lease(grant, now)]"),
@@ -237,7 +237,7 @@ HALTS = (
          "union(order for order in orders if order in self._latest_orders)"),
     ], "S4", {"halt_every_ms": 1000}),
     Planted("withheld_orders_not_missed", "A beat that names withheld orders closes no gate.", [
-        (FollowerState._holds_from_beat, "return tuple(holds)", "return ()"),
+        (FollowerState.holds_from_beat, "return tuple(holds)", "return ()"),
     ], "S4", {"halt_every_ms": 1000, "liars": 3, "lie": "hide-orders"}, 1),
     Planted("halt_waits_for_the_round", "A halt is published only at the end of the round.", [
         (FollowerState.add_orders, "return True", "return False"),
@@ -278,7 +278,7 @@ AUTHORITIES = (
     ], "A6", {"standbys": 2, "equal_skips": True}, 1),
     Planted("claim_on_one_peer", "A claim holds although too few peers have stored it.", [
         (Election.confirm, "if copies >= need and", "if"),
-    ], "A6", {"standbys": 2, "equal_skips": True, "loss_rate": 0.4, "faults_ms": 2000}, 5),
+    ], "A6", {"standbys": 2, "equal_skips": True, "loss_rate": 0.4, "faults_ms": 2000}, 17),
     Planted("signed_before_stored", "A beat names a new epoch before the epoch is stored.", [
         (IssuerState.must_store, "self.dirty or ", ""),
     ], "A2", {"advance_every_ms": 1000}),
@@ -335,7 +335,8 @@ KEYS = (
     ], "T2", STOLEN_EPOCHS),
     Planted("revoked_halt_key_obeyed", "Orders of revoked keys that once had the role count.", [
         (Trust._former_keys_after, " | successor.revoked", ""),
-    ], "T2", {**STOLEN, "rotated": "halt", "thief": "halt", "theft_every_ms": 200}, 6),
+    ], "T2", {**STOLEN, "rotated": "halt", "thief": "halt", "theft_every_ms": 60, "faults_ms": 2000,
+              "cut": "one", "cut_every_ms": 400}, 9),
 )  # fmt: skip
 
 PLANTED = (*LEASES, *PEERS, *EPOCHS, *STORED_STATE, *HALTS, *AUTHORITIES, *KEYS)

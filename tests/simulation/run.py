@@ -162,6 +162,7 @@ class Stage:
                 scenario.ttl_ms, scenario.skew_ms, scenario.drift_ppm, scenario.freshness
             ),
             poll_ms=scenario.poll_ms,
+            timeout_ms=scenario.timeout_ms,
         )
         self.sidecars = [
             SimulatedSidecar(
@@ -376,9 +377,9 @@ class Stage:
         self._rollout.mend_logins()
         self._hostile.uses_shared_account = False
         for peer in self._peers:
+            peer.restarts += bool(peer.lie or peer.raided)
             peer.lie, peer.raided = "", False
             peer.troubled_ns = self._world.now_ns
-            peer.restarts += 1
         self._root.recover()
         self._root.hand_over()
         for authority in self._authorities:

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from sidecar.core import envelope
+from sidecar.core.follower.events import ReadPeer
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease import lease
 from sidecar.core.reason import Reason
@@ -21,18 +22,21 @@ from tests.paths import ROOT
 from tests.simulation import __main__ as command
 from tests.simulation.actors import PERMIT
 from tests.simulation.links import Links
+from tests.simulation.network import Network
 from tests.simulation.planted import HOSTILE, PLANTED, Planted
 from tests.simulation.pods import acl
 from tests.simulation.pods.planted import OWN_KEYS, PLANTED_IN_PODS
+from tests.simulation.rounds.planted import LONG, PLANTED_IN_ROUNDS, STEADY
+from tests.simulation.rounds.short_beats import SHORT
 from tests.simulation.run import Outcome, run
-from tests.simulation.scenario import CALM, FRESHNESS, PLAIN, THIEVES
+from tests.simulation.scenario import CALM, FRESHNESS, LONG_MS, PLAIN, THIEVES
 
 CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
 # blobs that no peer kept (423). The others are there to cover much.
 PINNED = (4, 18, 423, 2026121890, 2894782317, *range(1000, 1016))
 FRESH = 6
-BUGS = (*PLANTED, *PLANTED_IN_PODS)
+BUGS = (*PLANTED, *PLANTED_IN_PODS, *PLANTED_IN_ROUNDS)
 
 
 @cache
@@ -61,13 +65,15 @@ def test_every_invariant_holds_on_fresh_seeds() -> None:
 
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.name)
 def test_a_planted_bug_is_caught(planted: Planted, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A bug may break several invariants, and the seed decides which of them comes first."""
     planted.plant(monkeypatch)
+    others = set()
     for seed in range(planted.seed, planted.seed + CAUGHT_WITHIN):
-        violation = run(seed, **{**CALM, **planted.options}).violation
-        if violation is not None:
-            assert violation.startswith(f"{planted.breaks}:"), violation
+        invariant = run(seed, **{**CALM, **planted.options}).invariant
+        if invariant == planted.breaks:
             return
-    pytest.fail(f"not caught within {CAUGHT_WITHIN} seeds")
+        others.add(invariant)
+    pytest.fail(f"not caught within {CAUGHT_WITHIN} seeds, which gave only {others}")
 
 
 @pytest.mark.parametrize("text", ["no such text", "return"])
@@ -115,6 +121,41 @@ def test_without_faults_there_is_no_false_denial(freshness: str, beat_threshold:
     outcome = run(seed, **{**CALM, **options})
     assert outcome.promised > 300
     assert outcome.broken == 0
+
+
+@pytest.mark.parametrize("freshness", ["clock", "nonce"])
+def test_a_calm_fleet_is_never_denied_while_its_reports_age(
+    freshness: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The reads are counted, because all invariants would also hold with the expensive ones."""
+    reads: list[ReadPeer] = []
+    read = Network.read
+
+    def counting(network: Network, node: str, want: ReadPeer, *callbacks: Any) -> None:
+        reads.extend([want] * node.startswith("sidecar"))
+        read(network, node, want, *callbacks)
+
+    monkeypatch.setattr(Network, "read", counting)
+    options = {**LONG, "freshness": freshness, "unacked_ms": 8000, "faults_ms": LONG_MS}
+    outcome = run(1, **{**CALM, **options})
+    assert outcome.violation is None, command.report(outcome)
+    assert (outcome.promised > 300, outcome.broken) == (True, 0)
+    rounds = [one for one in reads if one.writes]
+    assert sum(len(one.writes) > 1 for one in rounds) < len(rounds) / 10, "writes of reports"
+    assert sum(bool(one.hashes) for one in reads) < len(rounds) / 10, "reads of all orders"
+    assert sum(any(SHORT in key for key in one.strings) for one in rounds) > len(rounds) * 0.9
+
+
+@pytest.mark.parametrize(
+    "fault", [{"downgrade_every_ms": 3000}, {"liars": 3, "lie": "short-beats"}], ids=str
+)
+def test_whole_beats_keep_the_gate_open_without_good_short_ones(fault: dict[str, Any]) -> None:
+    options = {**STEADY, **fault, "freshness": "nonce", "faults_ms": 30_000}
+    told: list[str] = []
+    outcome = run(1, told.append, **{**CALM, **options})
+    assert outcome.violation is None, command.report(outcome)
+    assert any("only whole beats" in line or "liars: ['" in line for line in told)
+    assert outcome.decisions.keys() <= {PERMIT, Reason.STARTING.code, Reason.NOT_SYNCED.code}
 
 
 @pytest.mark.parametrize("freshness", ["clock", "nonce"])

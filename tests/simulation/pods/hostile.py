@@ -13,7 +13,7 @@ Where a peer still has the shared account, the pod uses that as well. This peer 
 disturbed, because the shared account promises no isolation.
 
 With `accomplice`, the first peer helps. It hands the pod the newest reports of the others, and
-tells authorities false values of their keys.
+tells authorities false values of their keys: with `false`, always nonces that it has invented.
 """
 
 from collections.abc import Sequence
@@ -188,6 +188,8 @@ class HostilePod:
     def _mislead(self, key: str, value: bytes) -> bytes:
         """Return a false value of a pod's key: an earlier one, another pod's, or a new one."""
         rng, peer = self._world.rng, self._peers[0]
+        if self._scenario.hostile == "false":
+            return value[:8] + rng.randbytes(16) if key.endswith(":nonce") else value
         same_kind = [name for name in peer.keys(commands.POD) if name[-6:] == key[-6:]]
         match rng.randrange(5):
             case 0:

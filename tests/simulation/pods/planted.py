@@ -1,6 +1,7 @@
 """Planted bugs in how sidecars write their own keys, and in how authorities read them."""
 
-from sidecar.core.follower.follower import Follower
+from sidecar.core.follower.reading.pace import Pace
+
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.issuer.instances.fleet_tree import TreeBuilder
@@ -26,9 +27,10 @@ PLANTED_IN_PODS = (
     ], "N3", OWN_KEYS),
     Planted("group_not_verified", "A leaf group need not lead to the root of the beat.", [
         (fleet_leaves.open_group, " if is_included else ()", ""),
-    ], "N3", {**OWN_KEYS, "liars": 3, "lie": "cover", "attack_every_ms": 50}),
+    ], "N3", {**OWN_KEYS, "liars": 3, "lie": "cover", "attack_every_ms": 50}, 4),
     Planted("first_name_stays", "A copy of an old report hides the pod that made it.", [
-        (PodReads._bind, " or is_newer(report.body, first.report.body)", ""),
+        (PodReads._bind, "first is not None and self._is_confirmed(first.keys, member)",
+         "first is not None"),
     ], "P3", REPLAY),
     Planted("older_report_wins", "The copy of an old report stays in the row of a pod.", [
         (Fleet._add, "is_newer(opened.body, previous.report.body)",
@@ -44,13 +46,13 @@ PLANTED_IN_PODS = (
         (TreeBuilder.build, "diverged if roster else 0", "diverged"),
     ], "P3", {**CROWD, "hostile_every_ms": 400, "instances_max": 0, "faults_ms": 5000}),
     Planted("surplus_not_named", "A full fleet leaves pods out without naming them.", [
-        (Fleet._leave_out, "self._places.leave_out(opened, peer, now)", "pass"),
+        (Fleet._leave_out, "self._places.leave_out(", "(lambda *_, **__: None)("),
     ], "F1", {**OWN_KEYS, "sidecars": 2, "instances_max": 1, "faults_ms": 500}),
     Planted("new_names_found_late", "An authority looks for new pods only in every ninth beat.", [
-        (PodReads._is_new, "pod not in self._holders",
-         "pod not in self._holders and self._read % 9 == 0"),
+        (PodReads._is_new, "pod not in self._found",
+         "pod not in self._found and self._read % 9 == 0"),
     ], "F1", {**OWN_KEYS, "faults_ms": 500}),
     Planted("rounds_too_rare", "A sidecar reads the orders only in every third poll interval.", [
-        (Follower._finish_round, "pause_ms = int(", "pause_ms = 3 * int("),
-    ], "O1", {**OWN_KEYS, "halt_every_ms": 300, "faults_ms": 1500}),
+        (Pace.set_limits, "self.poll_ms = poll_ms", "self.poll_ms = poll_ms = 3 * poll_ms"),
+    ], "O1", {"ttl_ms": 4000, "interval_ms": 500, "timeout_ms": 40, "halt_every_ms": 900}),
 )  # fmt: skip

@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from sidecar.core.follower.events import Command, PeerFailed, PeerReplied, ReadPeer
+from sidecar.core.lease.quorum import PeerId
 from tests.simulation.rounds.short_beats import BEAT, SHORT
 
 Result = PeerReplied | PeerFailed
@@ -63,11 +64,7 @@ def as_old_sidecar_reads(reply: PeerReplied) -> PeerReplied:
     return PeerReplied(reply.peer, reply.round, values, reply.writes_accepted)
 
 
-def asks_again(reply: PeerReplied, commands: Sequence[Command]) -> bool:
-    """Return whether the follower reads a peer's beats again, and takes only a reply's orders."""
-    return any(
-        isinstance(command, ReadPeer)
-        and (command.peer, command.round) == (reply.peer, reply.round)
-        and any(BEAT in key or SHORT in key for key in command.strings)
-        for command in commands
-    )
+def repeated_peers(commands: Sequence[Command]) -> list[PeerId]:
+    """Return the peers whose beats are read again after a reply."""
+    reads = (command for command in commands if isinstance(command, ReadPeer))
+    return [read.peer for read in reads if any(BEAT in key or SHORT in key for key in read.strings)]
