@@ -33,7 +33,6 @@ HINT_GAP_S = 0.02
 NONCE_BYTES = 32
 WRITE_REPLY_BYTES = 256
 LAST_REPORT_S = 0.3  # longest wait for the peers when the sidecar ends
-TICK_S = 0.1  # between two comparisons of the clocks, until the follower sets the time itself
 
 _TICKED, _CHECK_DUE = ev.Ticked(), ev.CheckDue()
 
@@ -132,7 +131,6 @@ class FollowerDriver:
             for peer, reader in self._peers.items():
                 reader.listen(self._channel, partial(self._on_hint, peer))
             self._is_ready = True
-            self._tick()
             self._start_round()
             raise await self._failure
         finally:
@@ -193,10 +191,6 @@ class FollowerDriver:
                     self._publish(command.snapshot)
                 case ev.RoundEnded() | ev.Conflict() | ev.LifecycleTrace() | ev.TrustAdopted():
                     self._notify(command)
-
-    def _tick(self) -> None:
-        self._check_timer = self._loop.call_later(TICK_S, self._tick)
-        self.feed(_TICKED)
 
     def _start_round(self) -> None:
         self.feed(_TICKED)
