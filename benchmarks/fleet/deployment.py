@@ -33,6 +33,7 @@ DOMAIN = "bench"
 START_S = 60
 POLL_S = 0.001
 PERMITTED = 200
+_DEFAULT_MS = {"ttl": 4000, "interval": 500, "publish": 100, "poll": 250}
 # The policy of the demo also records each beat, which an ordinary sidecar does not do.
 POLICY = f"""\
 apiVersion: epochgate.io/v1alpha1
@@ -53,12 +54,21 @@ class Setup:
         freshness: The value of `sync.freshness`.
         is_shared: Whether sidecars log in with the shared account instead of their service's.
         package: Folder with the code of sidecars and authority.
+        slowdown: Factor for the intervals and time limits.
     """
 
     has_tls: bool = False
     freshness: str = "clock"
     is_shared: bool = False
     package: Path = ROOT
+    slowdown: int = 1
+
+    @property
+    def timing(self) -> Timing:
+        """The default time limits, multiplied by `slowdown`."""
+        if self.slowdown == 1:
+            return Timing()
+        return Timing(**{name: ms * self.slowdown for name, ms in _DEFAULT_MS.items()})
 
 
 class TlsPeer(Peer):
@@ -84,7 +94,7 @@ class Deployment(Fleet):
     """A fleet that gets its sidecars while it runs. Use `deployed` to start and end it."""
 
     def __init__(self, folder: Path, setup: Setup) -> None:
-        super().__init__(folder, DOMAIN, Timing(), has_accounts=True)
+        super().__init__(folder, DOMAIN, setup.timing, has_accounts=True)
         self.setup = setup
         # -P keeps the working directory out of the search path.
         self._program = [

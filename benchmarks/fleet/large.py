@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from benchmarks import usage
 from benchmarks.fleet import deployment, meter
 from benchmarks.fleet.deployment import Deployment
-from benchmarks.fleet.replay import Replay
+from benchmarks.fleet.replay import Replay, TooFastError
 from sidecar.cli.local_fleet import processes
 from sidecar.core.issuer.fleet import INSTANCES_MAX
 
@@ -43,6 +43,8 @@ def measure(fleet: Deployment, replay: Replay, size: int, seconds: float) -> dic
         intake_s = (usage.own_cpu_us(fleet.authority.pid) - before_us) / 1e6
         time.sleep(min(seconds, SETTLE_ROUNDS * replay.round_s))
         figures, peer_ms, rounds, beats = _at_real_pace(fleet, replay, seconds)
+    if missing := figures["instances outside the tree"]:
+        raise TooFastError(f"{missing} of {size} instances have left the tree again")
     with processes.paused(fleet.authority):
         writes_ms, _ = _peer_cost(fleet, replay.write_round, WRITE_ROUNDS)
         least, most = WHOLE_ROUNDS
@@ -51,6 +53,7 @@ def measure(fleet: Deployment, replay: Replay, size: int, seconds: float) -> dic
         round_ms, round_bytes = _peer_cost(fleet, replay.whole_round, count)
         errors = fleet.peer_total("total_error_replies") - errors
     return figures | {
+        "slowdown": fleet.setup.slowdown,
         "authority: new instances per CPU second": added / intake_s,
         "peer: CPU per beat, ms": max(0, peer_ms - rounds * writes_ms) / beats,
         "peer: CPU per round, ms": round_ms,
@@ -82,6 +85,7 @@ def beyond_the_limit(fleet: Deployment, replay: Replay) -> dict[str, float]:
         while (named := _left_out(fleet)) != surplus and time.monotonic() < until:
             time.sleep(1)
         return {
+            "beyond the limit: slowdown": fleet.setup.slowdown,
             "beyond the limit: instances": replay.size,
             "beyond the limit: covered": replay.tree.beat().body.fleet.size,
             "beyond the limit: named": len(named),

@@ -13,6 +13,7 @@ import contextlib
 import itertools
 import random
 import time
+from collections import deque
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from threading import Event
@@ -35,8 +36,12 @@ from sidecar.sync import resp_commands
 REPORT_S = (report_schedule.EARLIEST_MS + report_schedule.LATEST_MS) / 2 / 1000  # on average
 LINES = 100  # connections to each peer that the pods share
 PODS_AT_ONCE = 500
-COVERED_S = 120
+COVERED_S = 45
 _GREETINGS = (b"HELLO", b"AUTH", b"SELECT", b"SUBSCRIBE")
+
+
+class TooFastError(click.ClickException):
+    """The authority does not keep up with the replay on this machine."""
 
 
 class Replay:
@@ -73,7 +78,8 @@ class Replay:
         self.tree = Tree(fleet)
         self._lines = [[Line(peer.port) for _ in range(LINES)] for peer in fleet.peers]
         self._unwritten: set[Pod] = set()
-        self._next_report = 0.0
+        self._oldest_report_first: deque[Pod] = deque()
+        self._reports_due = 0.0
         self._reported_s = time.monotonic()
         self._log_in(1)  # More would take the places of pods that bring their own connections.
 
@@ -92,6 +98,7 @@ class Replay:
         numbers = range(len(self.pods), len(self.pods) + size - self.size)
         added = [Pod(number, self.content.service, peers) for number in numbers]
         self.pods += added
+        self._oldest_report_first += added
         return added
 
     def grow(self, size: int) -> None:
@@ -149,7 +156,7 @@ class Replay:
         until = time.monotonic() + COVERED_S
         while (covered := self.tree.beat().body.fleet.size) < (size or self.size):
             if time.monotonic() > until:
-                raise click.ClickException(
+                raise TooFastError(
                     f"after {COVERED_S} s, the beat covers {covered} of {self.size} instances"
                 )
             time.sleep(0.05)
@@ -188,10 +195,9 @@ class Replay:
         self._unwritten.update(pods)
 
     def _begin_round(self, share_of_reports: float) -> None:
-        first = int(self._next_report)
-        self._next_report += share_of_reports * len(self.pods)
-        self._sign([self.pods[at % len(self.pods)] for at in range(first, int(self._next_report))])
-        self._next_report %= len(self.pods) or 1
+        count, self._reports_due = divmod(self._reports_due + share_of_reports * len(self.pods), 1)
+        self._sign(list(itertools.islice(self._oldest_report_first, int(count))))
+        self._oldest_report_first.rotate(-int(count))
         now_ms = clock.now().wall
         for pod in self.pods:
             pod.draw_nonce(now_ms)

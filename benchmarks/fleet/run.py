@@ -4,23 +4,24 @@ import contextlib
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import click
 from redis.exceptions import RedisError
 
 from benchmarks.fleet import followers, halts, large, meter, references, together
 from benchmarks.fleet.deployment import Deployment, Setup, deployed
-from benchmarks.fleet.replay import replaying
+from benchmarks.fleet.replay import TooFastError, replaying
 from benchmarks.progress import Progress
 from sidecar.cli.output.console import CliError
 
 HALTED = 50  # sidecars that get the halts, if so many run
+SLOWDOWNS = (1, 2, 4)
 LONG = "first sidecars"
 PER_POD = ("CPU, ms per s", "memory, MiB", "payload, KB per s")
 # A figure with one of these endings has to be 0.
 FAULTS = (
-    "changes of a gate's state", "instances outside the tree", "missing leaves",
+    "changes of a gate's state", "missing leaves",
     "refused commands", "refused or evicted connections", "evicted keys",
     "wrongly named or unnamed instances",
 )  # fmt: skip
@@ -129,16 +130,31 @@ class Run:
             self.figures |= together.measure(fleet, replay, count)
 
     def _replayed(self) -> None:
+        """Replay at the default pace, and go on at half the pace whenever that is too fast."""
         plan = self._plan
-        self._progress.step("recording a sidecar", _FLEET_S + _RECORDING_S)
-        with deployed(self._setup) as fleet, replaying(fleet) as replay:
-            self.figures["time between rounds, ms"] = replay.round_s * 1000
-            for size in plan.replayed:
+        sizes = list(plan.replayed)
+        for slowdown in SLOWDOWNS:
+            self._progress.step("recording a sidecar", _FLEET_S + _RECORDING_S * slowdown)
+            try:
+                self._replay(replace(self._setup, slowdown=slowdown), sizes)
+                return
+            except TooFastError as error:
+                if slowdown == SLOWDOWNS[-1]:
+                    raise
+                click.echo(f"{error.message}; doubling all intervals", err=True)
+            finally:
+                if done := [size for size in plan.replayed if size not in sizes]:
+                    self.figures |= large.growth(self.figures, done)
+
+    def _replay(self, setup: Setup, sizes: list[int]) -> None:
+        """Measure the sizes, and remove each from the list when it is done."""
+        with deployed(setup) as fleet, replaying(fleet) as replay:
+            while sizes:
+                size, seconds = sizes[0], self._replay_s * setup.slowdown
                 self._progress.step(f"{size} replayed instances", self._size_s(size))
-                self._add(f"{size} replayed", large.measure(fleet, replay, size, self._replay_s))
-            if plan.replayed:
-                self.figures |= large.growth(self.figures, plan.replayed)
-            if plan.beyond_limit:
+                self._add(f"{size} replayed", large.measure(fleet, replay, size, seconds))
+                sizes.pop(0)
+            if self._plan.beyond_limit:
                 self._progress.step("a fleet beyond the limit", _BEYOND_S)
                 self.figures |= large.beyond_the_limit(fleet, replay)
 

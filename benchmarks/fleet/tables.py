@@ -68,6 +68,12 @@ def replayed(document: Document) -> str:
     (figures,) = document["rounds"]
     rows = {f"{size} replayed": f"{size:,}" for size in document["options"]["replayed"]}
     parts = [_table("instances", rows, _REPLAYED, figures)]
+    if slower := [
+        f"{label} instances needed {factor} times the default intervals on this machine."
+        for prefix, label in {**rows, "beyond the limit": "The largest number of"}.items()
+        if (factor := figures.get(f"{prefix}: slowdown", 1)) > 1
+    ]:
+        parts.append(" ".join(slower))
     if "together: pods" in figures:
         parts.append(
             f"{figures['together: pods']:,} pods connected within "

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -10,9 +11,11 @@ from click.testing import CliRunner
 from benchmarks import figures, report
 from benchmarks.fleet import large
 from benchmarks.fleet.command import fleet
+from benchmarks.fleet.deployment import Setup
 from benchmarks.fleet.pods import Pod, Template
 from benchmarks.fleet.recording import split_commands
-from benchmarks.fleet.run import Run, faults
+from benchmarks.fleet.replay import TooFastError
+from benchmarks.fleet.run import Plan, Run, faults
 from sidecar.sync import resp_commands
 
 REAL = "model-0123456789abcdef"
@@ -87,3 +90,21 @@ def test_only_a_default_run_replaces_the_published_result(
     done = CliRunner().invoke(fleet, [*options, "-o", "json"])
     assert json.loads(done.stdout)["failures"] == []
     assert any(tmp_path.iterdir()) is is_saved
+
+
+def test_a_size_that_is_too_fast_is_replayed_at_half_the_pace(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def measure(setup: Setup, _replay: None, size: int, _seconds: float) -> dict[str, float]:
+        if size > 10 * setup.slowdown:
+            raise TooFastError("not covered")
+        return {"slowdown": setup.slowdown, **dict.fromkeys(large.COSTS, size)}
+
+    monkeypatch.setattr("benchmarks.fleet.run.deployed", nullcontext)
+    monkeypatch.setattr("benchmarks.fleet.run.replaying", nullcontext)
+    monkeypatch.setattr(large, "measure", measure)
+    run = Run(Plan(followers=(), together=0, replayed=(10, 20, 50), beyond_limit=False), Setup())
+    run.measure()
+    assert [run.figures[f"{size} replayed: slowdown"] for size in (10, 20)] == [1, 2]
+    assert run.figures["growth of the cost per instance"] == 1
+    assert run.failures == ["replayed fleets: not covered"]
