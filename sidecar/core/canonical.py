@@ -124,9 +124,8 @@ def _check(value: Json, depth: int) -> None:
         if abs(value) >= INTEGER_LIMIT:
             raise ProtocolError(Reason.NONCANONICAL, "integer out of range")
     elif isinstance(value, (dict, Mapping)):
-        for key in value:
-            if not key.isascii():
-                raise ProtocolError(Reason.NONCANONICAL, "key is not ASCII text")
+        if not "".join(value).isascii():
+            raise ProtocolError(Reason.NONCANONICAL, "key is not ASCII text")
         _check_all(value.values(), depth - 1)
     else:
         raise ProtocolError(Reason.NONCANONICAL, f"{type(value).__name__} has no canonical form")
@@ -135,5 +134,8 @@ def _check(value: Json, depth: int) -> None:
 def _check_all(values: Iterable[Json], depth: int) -> None:
     for value in values:
         # Most values are leaves, and a call for each would cost more than parsing the JSON.
-        if type(value) not in _LEAVES or depth == 0:
+        is_leaf = type(value) in _LEAVES or (
+            type(value) is int and -INTEGER_LIMIT < value < INTEGER_LIMIT
+        )
+        if not is_leaf or depth == 0:
             _check(value, depth)
