@@ -4,8 +4,8 @@
   there ends the process, so that a follower with a bug can't keep the gate open.
 * Each peer has a connection and timeouts of its own, so a slow peer doesn't delay the others.
 * Hints tell that something has changed, and their content is ignored. The first hint is passed on
-  at once. Further ones, also those of other peers, wait until `HINT_GAP_S` has passed. So the gate
-  closes before the same halt is read from the other peers.
+  at once. Further ones, also those of other peers, wait until `HINT_GAP_S` has passed, and longer
+  during a halt. So all gates on a machine close before any sidecar reads the same halt again.
 * Marks are stored in a separate thread, so that other blocked threads can't delay a lease.
 * The follower evaluates all replies, not this module.
 """
@@ -30,6 +30,7 @@ from sidecar.core.peers.fault import PeerError, PeerProblem
 from sidecar.sync.marks_file import MarksWriter
 
 HINT_GAP_S = 0.02
+CLOSED_GAP_S = 0.04  # added to it while a halt or another hold closes the gate
 NONCE_BYTES = 32
 WRITE_REPLY_BYTES = 256
 LAST_REPORT_S = 0.3  # longest wait for the peers when the sidecar ends
@@ -233,8 +234,14 @@ class FollowerDriver:
             self.feed(ev.PeerHinted(0.5, peer=peer))
             return
         if not self._waiting_hints:
-            self._hint_timer = self._loop.call_later(left_s, self._feed_waiting_hints)
+            self._hint_timer = self._loop.call_later(left_s, self._end_hint_gap)
         self._waiting_hints[peer] = None
+
+    def _end_hint_gap(self) -> None:
+        if not self._follower.snapshot.holds:
+            self._feed_waiting_hints()
+        else:
+            self._hint_timer = self._loop.call_later(CLOSED_GAP_S, self._feed_waiting_hints)
 
     def _feed_waiting_hints(self) -> None:
         peers, self._waiting_hints = self._waiting_hints, {}

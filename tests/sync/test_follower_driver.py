@@ -32,6 +32,7 @@ from sidecar.core.objects.epoch import NO_DEMANDS, Telemetry
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.reason import Reason
+from sidecar.sync import follower_driver
 from sidecar.sync.follower_driver import FollowerDriver
 from tests import builders, covering
 
@@ -283,11 +284,16 @@ async def test_a_bug_in_any_callback_ends_the_loop(place: str) -> None:
             await rig.driver.run()
 
 
-async def test_the_first_hint_is_read_at_once_and_those_of_other_peers_later() -> None:
+async def test_the_first_hint_is_read_at_once_and_those_of_other_peers_later(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     """All peers announce a halt. Reading it three times would delay the gates of other pods."""
     rig = Rig(poll_ms=3_600_000)
     task = asyncio.get_running_loop().create_task(rig.driver.run())
-    await rig.rounds(1)
+    monkeypatch.setattr(follower_driver, "CLOSED_GAP_S", 3600)  # an open gate must not wait for it
+    async with asyncio.timeout(10):
+        while rig.snapshot.lease is None:
+            await asyncio.sleep(0)
     hints: list[PeerId | None] = []
     rig.driver.feed = lambda event: hints.append(event.peer) if "Hint" in repr(event) else None
     for peer in (*PEERS, *PEERS):
