@@ -90,6 +90,7 @@ class Context:
         newest = report.open_report(raws[0], "test") if raws else None
         reports = [] if newest is None else [newest.sha256]
         fields = {"seq": self._round, "issued_at": builders.now(ms).wall, "ttl_ms": 60_000}
+        fields["interval_ms"] = 6000  # too long for rounds to follow, so they show `poll`
         fleet = covering.fleet(reports)
         raw = builders.beat_bytes(self.trust, self.epoch, fleet=fleet, **fields)
         if newest is None:

@@ -2,23 +2,27 @@
 
 import itertools
 
+from sidecar.core import envelope
 from sidecar.core.follower.events import PeerFailed
+from sidecar.core.follower.reply_verifier import ReplyVerifier
 from sidecar.core.issuer.events import PeerAnswered
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log import merkle
-from sidecar.core.objects import fleet_leaves
+from sidecar.core.objects import beat, fleet_leaves, short_beat
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
 from tests import builders
 from tests.builders import DOMAIN
+from tests.fuzz.objects import BEAT, TERMS, TRUST
 
 PEER = PeerId("a")
 READS, READ_MS, BATCH_MS = 3, 100, 10
 POD = pod_keys.PodKeys(DOMAIN, builders.report_body().service, "a" * 32)
 ENTRY = fleet_leaves.encode_entry("ab" * 32, b"n" * fleet_leaves.NONCE_BYTES)
+WHOLE_BEAT, SHORT_BEAT = builders.open_beat(BEAT, TRUST), short_beat.encode(BEAT)
 LEAVES = [merkle.leaf_hash(bytes([number])) for number in range(20)]
 TREE = merkle.levels(LEAVES)
 GROUPS = tuple(fleet_leaves.encode_group(TREE, number) for number in (0, 1))
@@ -104,3 +108,15 @@ def _reply(text: bytes, separators: bytes = b",;") -> BatchReply:
     if separators and separators[0] in text:
         return [_reply(item, separators[1:]) for item in text.split(separators[:1]) if item]
     return WORDS.get(text, text)
+
+
+def check_short_beat(data: bytes) -> None:
+    """Check that a short beat stands for one canonical beat, and verifies only if it was signed."""
+    rebuilt = short_beat.Frame(WHOLE_BEAT.body).rebuild(data)
+    if rebuilt is not None:
+        whole = envelope.encode(rebuilt[1])
+        assert (beat.parse_unverified(whole), short_beat.encode(whole)) == (rebuilt[0], data)
+    verifier = ReplyVerifier(TRUST, TERMS)
+    verifier.add_frame(WHOLE_BEAT)
+    expected = (WHOLE_BEAT, BEAT) if data == SHORT_BEAT else None
+    assert verifier.open_short_beat(data, builders.NOW) == expected

@@ -21,6 +21,7 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.high_water_marks import ObjectMark
 
 BEATS_MAX = 1024  # beats whose age is remembered: those of several minutes
+DATES_MAX = 64  # a few for each issuer
 
 
 class BeatClock:
@@ -28,6 +29,7 @@ class BeatClock:
 
     def __init__(self) -> None:
         self._oldest: dict[str, Now] = {}  # beat digest -> the reading that made it look oldest
+        self._dates: dict[str, int] = {}  # beat digest -> its date
         self._proved: Now | None = None  # a wall time that had passed at a boot time
 
     def correct(self, now: Now, terms: LeaseTerms) -> Now:
@@ -75,7 +77,11 @@ class BeatClock:
         """
         if beat.seq <= before.seq:
             return False
-        least = _dated(before)
+        # The marked beat was usually seen here, which saves parsing its envelope.
+        least = self._dates.get(before.sha256) or _dated(before)
+        self._dates[beat.sha256] = beat.body.issued_at
+        if len(self._dates) > DATES_MAX:
+            del self._dates[next(iter(self._dates))]
         if reported is not None and self._proved is not None:
             least = max(least, _since(self._proved, reported, terms))
         earlier = beat.body.issued_at + 2 * terms.skew_ms < least

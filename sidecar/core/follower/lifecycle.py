@@ -37,6 +37,8 @@ APPROVAL = 8
 PERSISTENCE = 9
 CONTINUITY = 10
 
+_APPROVED = Lifecycle(step=APPROVAL, ok=True)
+
 Evidence = Mapping[str, str | int | list[str]]
 
 
@@ -91,11 +93,12 @@ class LifecycleTracker:
             now: Both clocks.
             evidence: Evidence for step 8.
         """
+        key = ("ok", evidence.get("epoch"), evidence.get("trust"))
+        self.latest = _APPROVED
+        if key == self._latest_key:
+            return []
         passed = passed.then(now, {"reasons": []}).then(now, evidence)
-        self.latest = Lifecycle(step=APPROVAL, ok=True)
-        return self._trace_if_new(
-            ("ok", evidence.get("epoch"), evidence.get("trust")), passed.to_steps()
-        )
+        return self._trace_if_new(key, passed.to_steps())
 
     def failed(self, now: Now, reasons: Sequence[Reason]) -> list[LifecycleTrace]:
         """Return the trace of a round without a new lease if it differs from the previous trace."""

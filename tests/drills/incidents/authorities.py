@@ -7,7 +7,7 @@ import msgspec
 
 from sidecar import signer
 from sidecar.core import canonical
-from sidecar.core.objects import beat
+from sidecar.core.objects import beat, short_beat
 from sidecar.core.peers import redis_keys
 from tests.drills.harness.fleet import DOMAIN
 from tests.drills.harness.members import until
@@ -119,7 +119,9 @@ def old_and_new_sidecars_hold_several_pieces_of_evidence(fleet):
     def sign_twice_until(condition):
         def sign():
             body = msgspec.structs.replace(beat.parse_unverified(peer.get(name)), interval_ms=499)
-            peer.set(name, signer.sign(beat.PAYLOAD_TYPE, canonical.dump(body), key))
+            twin = signer.sign(beat.PAYLOAD_TYPE, canonical.dump(body), key)
+            peer.set(name, twin)
+            peer.set(redis_keys.short_beat_key(DOMAIN, key.key_id), short_beat.encode(twin))
             return condition()
 
         until("sidecars find beats with one number", sign)

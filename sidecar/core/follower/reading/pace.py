@@ -30,7 +30,7 @@ from sidecar.core.rules.profile import Profile
 COMPARISONS_PER_TTL = 4  # of the clocks, at least; a gap of half a ttl revokes the lease
 PROMPT_PART = 4  # a reply is prompt if it takes less than `poll` divided by this
 INTERVAL_MAX_MS = 5_000  # of beats that rounds follow; nonce entries have to stay much younger
-AFTER_ORDERS_MS = 30  # other sidecars on this machine need the CPU for the same halt first
+AFTER_ORDERS_MS = 60  # other sidecars on this machine need the CPU for the same halt first
 GRACE_MS = 10  # for a round that is due at the same time as a check
 
 

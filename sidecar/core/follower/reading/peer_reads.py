@@ -11,6 +11,8 @@ Rules:
   another group. That happens at most once in a round.
 * A round waits for all peers, so a slow peer must not be able to double each of them. After a
   second read of a slow peer, it is read in full, and only once, for `SLOW_GAP_MS`.
+* In one of `WHOLE_ROUNDS` rounds, one peer in turn is asked for its whole beats all the same. A
+  whole beat that is damaged, or that contradicts the short one, would otherwise never be seen.
 * An order check asks every peer that is not being read, because a halt may be on one peer only. A
   slow peer is asked for the orders at once, because a second read would delay a halt.
 * If leases depend on proofs, a steady round reads them from one prompt peer in turn. The replies of
@@ -39,6 +41,7 @@ ORDERS_READ = 0  # in place of a round number: a read of the orders of one peer,
 READ_MAX_BYTES = 4 * 1024 * 1024  # of one reply; 256 halts and a few beats need less than 3 MiB
 SLOW_GAP_MS = 10_000
 PROOFS_GAP_MS = 3_000
+WHOLE_ROUNDS = 11  # a prime, so that each peer has its turn
 
 Reads = list[ev.ReadPeer]
 
@@ -93,7 +96,8 @@ class PeerReads:
         reads = []
         for peer in self._peers:
             is_short = is_steady and peer in self._connected and not self._is_slow(peer, sent)
-            keys = self._beats.keys_to_read(peer, is_steady=is_short, has_turn=peer == turn)
+            is_whole = not is_short or (peer == turn and current.number % WHOLE_ROUNDS == 0)
+            keys = self._beats.keys_to_read(peer, is_steady=not is_whole, has_turn=peer == turn)
             with_proofs = wants_all or not is_short or peer == current.proving_peer
             reads.append(self._read(peer, current, keys, counts=is_short, with_proofs=with_proofs))
         return reads
