@@ -98,13 +98,15 @@ class Sync:
             authority. The trust document sets a minimum.
         drift_ppm: Largest expected error in the speed of the boot-time clock (`CLOCK_BOOTTIME`), in
             parts per million. The trust document sets a minimum.
-        poll_ms: Pause before the sidecar reads all peers again. A small random time is added.
+        poll_ms: Pause before the sidecar asks all peers for halts again. It also reads their beats,
+            unless the lease was just renewed and can wait for the next beat. A small random time is
+            added.
         timeout_ms: Maximum time to wait for the reply of a peer.
         freshness: What proves that a beat is fresh: the wall clock, a nonce in the sidecar's own
             reports (then the sidecar must be permitted to write them), or both.
-        step_ms: Largest permitted jump of the wall clock. Every 100 ms, the sidecar compares the
-            wall clock with the boot-time clock (`CLOCK_BOOTTIME`). After a larger jump, the sidecar
-            gives up its lease (`EG105`).
+        step_ms: Largest permitted jump of the wall clock. Each `sync.poll`, the sidecar compares
+            the wall clock with the boot-time clock (`CLOCK_BOOTTIME`). After a larger jump, the
+            sidecar gives up its lease (`EG105`).
     """
 
     peers: tuple[PeerAddress, ...]

@@ -5,7 +5,7 @@ kind: Profile
 metadata: {name: multi-region}
 spec:
   lease: {ttl: 6s, freshness: both, skew: 250ms}
-  timing: {interval: 800ms, poll: 400ms, publish: 300ms, timeout: 500ms}
+  timing: {interval: 800ms, poll: 400ms, publish: 300ms, timeout: 450ms}
   quorum: {peers: 3, read: 2, write: 2}
   inFlight: cut
   audit: {maxCheckpointAge: 5s}
