@@ -153,11 +153,12 @@ class Replay:
 
     def wait_until_covered(self, size: int | None = None) -> None:
         """Wait until a beat covers all instances, or `size` of them."""
-        until = time.monotonic() + COVERED_S
+        limit_s = COVERED_S * self._fleet.setup.slowdown
+        until = time.monotonic() + limit_s
         while (covered := self.tree.beat().body.fleet.size) < (size or self.size):
             if time.monotonic() > until:
                 raise TooFastError(
-                    f"after {COVERED_S} s, the beat covers {covered} of {self.size} instances"
+                    f"after {limit_s} s, the beat covers {covered} of {self.size} instances"
                 )
             time.sleep(0.05)
 

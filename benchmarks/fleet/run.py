@@ -137,11 +137,12 @@ class Run:
             self._progress.step("recording a sidecar", _FLEET_S + _RECORDING_S * slowdown)
             try:
                 self._replay(replace(self._setup, slowdown=slowdown), sizes)
-                return
             except TooFastError as error:
                 if slowdown == SLOWDOWNS[-1]:
                     raise
                 click.echo(f"{error.message}; doubling all intervals", err=True)
+            else:
+                return
             finally:
                 if done := [size for size in plan.replayed if size not in sizes]:
                     self.figures |= large.growth(self.figures, done)
