@@ -1,10 +1,9 @@
 """Planted bugs in order checks, short beats, and reports that are written only when due."""
 
+from sidecar.core.follower.delivery.report_schedule import ReportSchedule
 from sidecar.core.follower.reading.beat_forms import BeatForms
 from sidecar.core.follower.reading.order_counts import OrderCounts
 from sidecar.core.follower.reading.peer_reads import PeerReads
-
-from sidecar.core.follower.delivery.report_schedule import ReportSchedule
 from sidecar.core.follower.reply_verifier import ReplyVerifier
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.issuer.instances.member import Member
