@@ -8,9 +8,10 @@ WHAT IS MODELLED
   and peers may crash between any two of these steps.
 
 THE RULES, AND THE CODE THAT KEEPS THEM
-  a check asks n - w + 1 peers, so one of them has each committed order  core/follower/follower.py
-  a number is compared only with one from the same connection            core/follower/follower.py
-  the remembered number is not younger than the orders that were read    core/follower/follower.py
+  a check asks at least n - w + 1 peers, so one of them has each
+    committed order; the code asks all of them                         core/follower/reading/peer_reads.py: check_orders
+  a number is compared only with one from the same connection          core/follower/reading/order_counts.py: is_unchanged
+  the remembered number is that of the orders that were read           core/follower/reading/order_counts.py: on_orders
 
 ASSUMED
   Peers are honest, and lose orders only when they crash. Against other peers, each beat names all

@@ -12,7 +12,7 @@ THE RULES, AND THE CODE THAT KEEPS THEM
   a lease is published after its state is durable                  core/follower/follower.py: _on_stored
   a restriction is published first and stored afterwards           core/follower/follower.py: _publish
   no epoch below the marked one, and only newer beats              core/follower/state.py: is_rollback, is_newer
-  an order that a beat names has to be known first (EG907)         core/follower/state.py: holds_from_beats
+  an order that a beat names has to be known first (EG907)         core/follower/state.py: holds_from_beat
   a damaged file is corrupt (EG405) and never missing              core/peers/high_water_marks.py: decode
   it is replaced as a whole, and flushed before it counts          atomic_file.py, sync/marks_file.py
 

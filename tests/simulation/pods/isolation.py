@@ -19,6 +19,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from sidecar.core.follower.follower_config import JITTER
+from sidecar.core.follower.reply_verifier import FORGERIES_MAX
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.lease.lease import PPM
@@ -60,6 +61,7 @@ class Isolation:
         self._hostile = hostile
         self._repeat_ns = (LACK_SEEN_MS + scenario.ttl_ms) * NS_PER_MS
         self._holders: dict[bytes, set[PeerId]] = {}  # an order -> the peers that have taken it
+        self._forged: Counter[PeerId] = Counter()  # how many invalid ones each has taken
         self._covered: dict[tuple[str, str], int] = {}  # authority and sidecar -> true time
         self._crowded: Counter[tuple[str, str]] = Counter()  # the same -> beats as surplus
 
@@ -149,6 +151,7 @@ class Isolation:
         """Plan the check of an order, when the last of `w` peers takes it."""
         order, scenario = self._truth.orders.get(raw), self._scenario
         holders = self._holders.setdefault(raw, set())
+        self._forged[peer] += order is None and peer not in holders
         if order is None or peer in holders:
             return
         holders.add(peer)
@@ -163,6 +166,9 @@ class Isolation:
 
     def o1_an_order_is_in_force(self, order: Order, peers: frozenset[PeerId], age_ns: int) -> None:
         """O1: each sidecar that could read one of the peers with an order obeys it."""
+        # Forgeries are verified a few at a time. The thief writes a halt with each, which becomes
+        # invalid when its key is revoked.
+        peers = frozenset(peer for peer in peers if 2 * self._forged[peer] < FORGERIES_MAX)
         for sidecar in self._sidecars:
             seen = sidecar.seen
             if (
