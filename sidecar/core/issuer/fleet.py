@@ -284,7 +284,7 @@ class Fleet:
         previous = self.find(key_id) or self.departures.gone.get(key_id)
         life = Life() if previous is None else previous.life
         named_at = now if previous is None else max(previous.seen_at, life.named_at)
-        if previous is not None and not is_newer(opened.body, previous.report.body):
+        if previous is not None and not life.is_next(opened.body):
             # A new process whose clock was set back counts once the previous one is silent.
             is_same_process = opened.body.boot_id == previous.report.body.boot_id
             is_gone = key_id in self.departures.gone

@@ -8,7 +8,7 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer import fleet
-from sidecar.core.issuer.fleet import GONE_KEEPS, Fleet, FleetTree
+from sidecar.core.issuer.fleet import GONE_KEEPS, Fleet, FleetTree, Offer
 from sidecar.core.log import merkle
 from sidecar.core.objects import epoch, halt, report
 from sidecar.core.objects.epoch import Epoch
@@ -159,6 +159,15 @@ def test_a_new_process_with_an_earlier_date_counts_once_the_previous_one_is_sile
     for ms, counts in ((1000, 900), (2000, 900), (2001, 3)):
         after = raw(boot_id="2" * 32, seq=ms // 1000 + ms % 2, sent_at=NOW)
         update(empty, [[before], [after]], builders.now(ms))
+        assert counted_reports(empty) == {name(1): counts}
+
+
+def test_a_copy_of_the_report_with_the_later_date_does_not_come_back(empty: Fleet) -> None:
+    """The reports in the keys of pods are judged each time that they are read."""
+    before = raw(boot_id="1" * 32, seq=900, sent_at=NOW + 1_000_000)
+    after = raw(boot_id="2" * 32, seq=3, sent_at=NOW)
+    for ms, read, counts in ((0, before, 900), (2001, after, 3), (2100, before, 3)):
+        empty.take([[Offer(read, builders.report_body().service)]], builders.now(ms), 1)
         assert counted_reports(empty) == {name(1): counts}
 
 

@@ -10,6 +10,7 @@ from sidecar.core.objects import fleet_leaves
 from sidecar.core.objects.report import AuditHead, Report, ReportBody
 
 NEVER = BootNs(-(1 << 62))
+OUTDATED_MAX = 8
 
 
 @dataclass(slots=True)
@@ -24,6 +25,8 @@ class Life:
             because the pod may have ended long ago.
         named_at: The same for entries that name the newest verified report.
         read_at: When an entry was last read on any peer.
+        body: The newest verified report.
+        outdated: Boot IDs of the last processes that were replaced although their dates were later.
     """
 
     hint: bytes = b""
@@ -32,10 +35,24 @@ class Life:
     changed_at: BootNs = NEVER
     named_at: BootNs = NEVER
     read_at: BootNs = NEVER
+    body: ReportBody | None = None
+    outdated: tuple[str, ...] = ()
+
+    def is_next(self, body: ReportBody) -> bool:
+        """Return whether a report replaces the newest one even while its process is running.
+
+        The date of an outdated process stays later, so a copy of its report would win each time.
+        """
+        if self.body is None:
+            return True
+        is_outdated = body.boot_id != self.body.boot_id and body.boot_id in self.outdated
+        return not is_outdated and is_newer(body, self.body)
 
     def set_report(self, report: Report) -> None:
         """Take the newest verified report."""
-        self.hint = hint_of(report)
+        if self.body is not None and not is_newer(report.body, self.body):
+            self.outdated = (*self.outdated, self.body.boot_id)[-OUTDATED_MAX:]
+        self.body, self.hint = report.body, hint_of(report)
         self.leaf_start = merkle.LEAF + fleet_leaves.LEAF_PREFIX + bytes.fromhex(report.sha256)
 
 
