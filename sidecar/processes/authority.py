@@ -140,6 +140,7 @@ async def _serve(
                 key_files.watch(files, driver),
                 expiries.run(),
                 condition_log.run(),
+                driver.collections.run(),
                 archive.run(),
                 evidence.run(),
                 clock_check.watch(driver, clocks, config.beat.interval_ms, clock.now),
