@@ -308,16 +308,19 @@ def describe(
     }
 
 
-def rows(fleet: Fleet, covered: Container[str], now: Now) -> list[Row]:
+def rows(
+    fleet: Fleet, covered: Container[str], now: Now, members: Iterable[Member] | None = None
+) -> list[Row]:
     """Return one row for each instance that reports to an authority.
 
     Args:
         fleet: The instances that the authority knows.
         covered: Names of the instances that its latest beat covers.
         now: Both clocks.
+        members: The instances to describe, if not all.
     """
     found = []
-    for member in fleet.members:
+    for member in fleet.members if members is None else members:
         age_ms = member.silent_ms(now.boot)
         # The authority reads reports once for each beat, so a newer one may be on the peers.
         state, reasons = current_state(member.report.body, age_ms - fleet.delay_ms)

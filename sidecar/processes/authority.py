@@ -18,6 +18,7 @@ from sidecar.authority import (
     governance_tiles,
     key_files,
     public_port,
+    state_route,
 )
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
@@ -31,6 +32,7 @@ from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.config import read
 from sidecar.config.sections import AuthorityConfig
+from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
@@ -168,18 +170,23 @@ def _open_archive(config: AuthorityConfig, driver: IssuerDriver, log: Log) -> Ar
 
 
 def _status_app(driver: IssuerDriver, expiries: ExpiryWatch, shutdown: Shutdown) -> web.Application:
-    def state() -> Mapping[str, object]:
-        rows = fleet.rows(driver.fleet, driver.covered_instances, clock.now())
+    def describe(members: Sequence[Member] | None = None) -> state_route.Rows:
+        return fleet.rows(driver.fleet, driver.covered_instances, clock.now(), members)
+
+    def state(rows: state_route.Rows) -> Mapping[str, object]:
         figures = authority_metrics.state(driver.status, rows)
         return {**figures, "beat_key": driver.key.key_id, "expiries": expiries.state()}
 
     routes = status_port.build(
         not_ready=lambda: None if driver.status.is_ready else Reason.NOT_SYNCED,
-        state=state,
+        state=lambda: state(describe()),
         metrics=authority_metrics.AuthorityMetrics(driver.status, expiries.entries).render,
         draining=shutdown.requested.is_set,
     )
-    return http_server.status_application(routes)
+    others = {path: route for path, route in routes.items() if path != state_route.PATH}
+    app = http_server.status_application(others)
+    app.router.add_routes([state_route.route(lambda: driver.fleet.members, describe, state)])
+    return app
 
 
 def _key_paths(config: AuthorityConfig) -> dict[Role, Path]:
