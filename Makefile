@@ -35,7 +35,7 @@ CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tes
   $(foreach one,reasons fleet_reasons scopes,tests/integration/test_$(one).py) \
   tests/processes/system/test_signals.py tests/processes/test_sidecar_with_workers.py \
   tests/cli/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
-  tests/cli/conformance/checks/test_all_checks.py
+  tests/integration/test_level_memory.py tests/cli/conformance/checks/test_all_checks.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs
