@@ -198,8 +198,9 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         identity=parts.identity, local_status=plane.local_status, trust_file=trust_file,
     )  # fmt: skip
     remote_checkpoints = follower.open_remote_checkpoints(
-        config, parts.trust, peers, parts.identity, plane.log_folders, parts.gate, parts.log
-    )
+        config, parts.trust, peers, parts.identity, plane.log_folders,
+        gate=parts.gate, log=parts.log,
+    )  # fmt: skip
     opened.push_async_callback(remote_checkpoints.close)
 
     def in_force() -> InForce:

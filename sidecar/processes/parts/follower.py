@@ -130,6 +130,7 @@ def open_remote_checkpoints(
     peers: Mapping[PeerId, Peer],
     identity: Identity,
     logs: Mapping[str, Path],
+    *,
     gate: Gate,
     log: Log,
 ) -> RemoteCheckpoints:
