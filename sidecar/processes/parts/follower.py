@@ -206,7 +206,7 @@ def _follower_config(config: SidecarConfig, identity: Identity) -> FollowerConfi
     return FollowerConfig(
         config.service, config.region, peers, sync.quorum, terms, sync.poll_ms, sync.step_ms,
         config.integrity.max_age_ms, identity.instance, identity,
-        parent_key=config.parent_key_file is not None,
+        parent_key=config.parent_key_file is not None, timeout_ms=sync.timeout_ms,
     )  # fmt: skip
 
 
