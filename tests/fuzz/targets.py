@@ -227,6 +227,7 @@ TARGETS: dict[str, Target] = {
     "export": Target(evidence.check_export, lambda: [evidence.export_seed()], JSON, 8192, 60),
     "pod-key": Target(pods.check_pod_key, lambda: list(POD_KEYS), (b":", b"log", b"0"), 256, 300),
     "leaves": Target(pods.check_leaves, lambda: list(pods.GROUPS), (bytes(32),), 1024, 200),
+    "short-beat": Target(pods.check_short_beat, lambda: [pods.SHORT_BEAT], (bytes(8),), 256, 200),
     "pod-reader": Target(
         pods.check_reader,
         lambda: list(pods.REPLIES),
