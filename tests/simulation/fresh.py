@@ -61,7 +61,7 @@ def n1_deadlines_hold_in_true_time(look: Look, lease: Lease, made: Made) -> None
 
 
 def ticked(seen: Seen, now: Now, true_ns: int, scenario: Scenario) -> None:
-    """Before a tick is handled, calculate whether a clock has jumped since the last one."""
+    """Before the clocks are compared, calculate whether one has jumped since the last time."""
     before, seen.ticked = seen.ticked, now
     if before is None:
         return

@@ -4,6 +4,7 @@ from sidecar.core.follower.reading.pace import Pace
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.issuer.instances.fleet_tree import TreeBuilder
+from sidecar.core.issuer.instances.member import Life
 from sidecar.core.issuer.instances.places import Places
 from sidecar.core.issuer.reading.pod_reads import PodReads
 from sidecar.core.objects import fleet_leaves
@@ -32,8 +33,7 @@ PLANTED_IN_PODS = (
          "first is not None"),
     ], "P3", REPLAY),
     Planted("older_report_wins", "The copy of an old report stays in the row of a pod.", [
-        (Fleet._add, "is_newer(opened.body, previous.report.body)",
-         "is_newer(previous.report.body, opened.body)"),
+        (Life.is_next, "is_newer(body, self.body)", "is_newer(self.body, body)"),
     ], "P2", {**REPLAY, "freshness": "clock"}),
     Planted("small_service_gets_no_place", "A full fleet takes no pod of another service.", [
         (Places.find_displaced, "if size > own + 1", "if False"),
