@@ -9,7 +9,8 @@ Rules:
   previous one is silent. An older report that is served again replaces nothing.
 * The age of a report is measured on the boot clock of the authority from when it first saw the
   report. The date in the report is not used for that, because the sidecar's clock may be wrong.
-* A pod with an account is alive while its nonce entry changes and its report is recent.
+* A pod with an account is alive while its nonce entry changes and its report is recent. An
+  authority that is too busy to read the next report does not hold that against the pod.
 * A shorter audit log, or another one of the same length, is reported as a condition: see
   `compare_logs`.
 * An instance that brings new reports through the hash of any peer keeps the leaf of its report,
@@ -21,9 +22,9 @@ Rules:
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import compress
 
 from sidecar.core import canonical
-from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.issuer.instances.departures import Departures
@@ -247,7 +248,7 @@ class Fleet:
         in_hash = {
             key_id: None
             for key_id, (_, seen_at) in self._hashed.items()
-            if seen_at >= since and not _writes_only_pod_keys(self._members[key_id].report)
+            if seen_at >= since and not self._members[key_id].writes_only_pod_keys
         }
         changed, self._changed = self._changed or (), {}
         return self._trees.build(self._members, changed, in_hash, current, under, orders)
@@ -301,7 +302,7 @@ class Fleet:
             if previous.name != new.name:
                 self._unlisted[previous.name] = self._by_name = None
                 self._keys.pop(previous.name, None)
-        if not in_hash and _writes_only_pod_keys(opened):
+        if not in_hash and new.writes_only_pod_keys:
             self._places.move_out_of_hash(opened)
             self._hashed.pop(key_id, None)
         self.verifier.hold(opened)
@@ -368,10 +369,11 @@ class Fleet:
         departures, limit = self.departures, self.instances_max
         if now > self._next_drop:
             ends = list(map(self._end_of, self._members.values()))
-            self._next_drop = min((end for end in ends if end >= now), default=now)
-            for key_id in [key for key, end in zip(self._members, ends, strict=True) if end < now]:
-                member = departures.paused[key_id] = self._remove(key_id)
-                self._unlisted[member.name] = None
+            self._next_drop = min(ends, default=now)
+            for one in list(compress(self._members.values(), (end < now for end in ends))):
+                if now - one.alive_at > self._keep_ns or not one.is_waiting(now):
+                    departures.paused[one.key_id] = self._remove(one.key_id)
+                    self._unlisted[one.name] = None
         room = limit - len(self._members)
         self.forgotten += departures.end_pauses(now - self._age_max_ns, room)
         for member in list(departures.paused.values()):
@@ -382,11 +384,6 @@ class Fleet:
         self._unlisted |= dict.fromkeys(self._places.forget_silent(now - self._keep_ns))
         for name in list(self._unlisted)[: -2 * limit]:  # if nobody takes them
             del self._unlisted[name]
-
-
-def _writes_only_pod_keys(opened: Report) -> bool:
-    counters = opened.body.counters
-    return "pod-key-peers" in counters and not report_counters.writes_shared_keys(counters)
 
 
 def _is_of(opened: Report, service: str) -> bool:

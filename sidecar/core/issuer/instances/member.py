@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, field
 
+from sidecar.core.decision import report_counters
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.issuer.instances.verifier import hint_of
@@ -11,6 +12,8 @@ from sidecar.core.objects.report import AuditHead, Report, ReportBody
 
 NEVER = BootNs(-(1 << 62))
 OUTDATED_MAX = 8
+RENEWED_MS = 45_000  # a living pod has replaced its report after this time
+WAITING_MAX_MS = 240_000  # no overload keeps a report for longer than this
 
 
 @dataclass(slots=True)
@@ -25,6 +28,7 @@ class Life:
             because the pod may have ended long ago.
         named_at: The same for entries that name the newest verified report.
         read_at: When an entry was last read on any peer.
+        checked_at: When any peer was last asked for a report that an entry has named.
         body: The newest verified report.
         outdated: Boot IDs of the last processes that were replaced although their dates were later.
     """
@@ -35,6 +39,7 @@ class Life:
     changed_at: BootNs = NEVER
     named_at: BootNs = NEVER
     read_at: BootNs = NEVER
+    checked_at: BootNs = NEVER
     body: ReportBody | None = None
     outdated: tuple[str, ...] = ()
 
@@ -87,9 +92,23 @@ class Member:
         return self.report.body.instance
 
     @property
+    def writes_only_pod_keys(self) -> bool:
+        """Whether the report says that the sidecar uses the account of its service on all peers."""
+        counters = self.report.body.counters
+        return "pod-key-peers" in counters and not report_counters.writes_shared_keys(counters)
+
+    @property
     def alive_at(self) -> BootNs:
         """Boot time of the last new report or changed nonce entry."""
         return max(self.seen_at, self.life.changed_at)
+
+    def is_waiting(self, now: BootNs) -> bool:
+        """Return whether its entries name a new report for which the reader has had no time yet."""
+        return (
+            self.life.changed_at > max(self.seen_at, self.life.named_at)
+            and self.life.checked_at < self.seen_at + RENEWED_MS * NS_PER_MS
+            and self.age_ms(now) <= WAITING_MAX_MS
+        )
 
     def silent_ms(self, now: BootNs) -> int:
         """Return the milliseconds since `alive_at`."""

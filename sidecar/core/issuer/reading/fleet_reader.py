@@ -45,7 +45,8 @@ BATCHES_MAX = 512  # of one lane in one read
 SEARCH_BATCHES = 2  # of the search for pods before a beat: one page, and the first new reports
 SEARCH_PERIOD_MS = 1000  # a pass of several pages begins this often, on one peer in turn
 BURST_NAMES = 64  # while a pass finds so many new names, all peers are searched in each read
-BURST_READS = 12  # for so many reads in a row, new pods get all the time between beats
+NONCES_IN_TIME = 4096  # more nonces get more time, so that a busy authority still reads them all
+BURST_READS = 24  # for so many reads in a row, new pods get all the time between beats
 READS_FOR_ALL_MAX = 16  # so that no flood lets a pod that has ended pass for a slow one
 FIRST_ROUND = 1 << 40  # above the numbers of an issuer's other steps
 JUNK_TOLD_MS = 60_000  # the condition lasts this long, so that it is not logged for each beat
@@ -101,7 +102,7 @@ class FleetReader:
     ) -> None:  # fmt: skip
         self._only_reports = only_reports
         self._domain, self._fleet, self._services = domain, fleet, services
-        self._times_ms = dict.fromkeys(Lane, time_ms)
+        self._time_ns = time_ms * NS_PER_MS
         self._interval_ms = 0  # between two beats; 0 if the reader makes none
         self._peers: dict[PeerId, _PeerReads] = {}
         self._asked: dict[PeerId, _PeerReads] = {}
@@ -121,7 +122,6 @@ class FleetReader:
     def for_beats(cls, domain: str, fleet: Fleet, interval_ms: int) -> Self:
         """Return the reader of an authority that issues a beat at this interval."""
         reader = cls(domain, fleet, interval_ms // 8)
-        reader._times_ms[Lane.KNOWN_PODS] = interval_ms // 3
         reader._interval_ms = interval_ms
         return reader
 
@@ -189,7 +189,7 @@ class FleetReader:
                 reads.heads.junk, reads.heads.is_large = 0, False
         self._begin_nonces()
         self._begin_searches()
-        asks = []
+        asks, nonces_until = [], self._end_of_nonces()
         for reads in self._asked.values():
             # The cleanup shares a lane with the search, so they take turns if both have work.
             is_cleaning = may_write and (not reads.hash.is_crowded or self._reads % 2 == 0)
@@ -199,7 +199,8 @@ class FleetReader:
                 # A search with work left over goes on after the beat.
                 if not task.is_waiting and not (is_short and task.next_batch):
                     task.sent, task.sent_max = 0, SEARCH_BATCHES if is_short else BATCHES_MAX
-                    task.until = now.boot + self._times_ms[task.lane] * NS_PER_MS
+                    is_nonces = self._interval_ms and task is reads.known_pods
+                    task.until = nonces_until if is_nonces else now.boot + self._time_ns
                     asks += self._start(task, self._waiting)
         return asks
 
@@ -207,16 +208,17 @@ class FleetReader:
         """Return the first batches of the work between beats: searching and verifying.
 
         The work ends before the next beat is due. It takes at most half of an interval, except at
-        the beginning of a burst of new pods. If beats are late, it still gets some time,
-        because otherwise all reports would become too old.
+        the beginning of a burst of new pods. If beats are late, it gets half as long as they take,
+        because otherwise no new pod would be found and all reports would become too old.
         """
         eighth_ns, asks = self._interval_ms * NS_PER_MS // 8, []
-        before_next = max(self._began + 7 * eighth_ns, now.boot + 2 * eighth_ns)
+        least_ns = min((now.boot - self._began) // 2, 8 * eighth_ns)
         self._busy_reads = self._busy_reads + 1 if self.unread else 0
         eighths = 8 if 0 < self._busy_reads <= BURST_READS else 4
         for task in (reads.pod_search for reads in self._asked.values()):
             task.sent, task.sent_max = 0, BATCHES_MAX
-            task.until = min(now.boot + eighths * eighth_ns, before_next)
+            until = min(now.boot + eighths * eighth_ns, self._began + 7 * eighth_ns)
+            task.until = max(until, now.boot + least_ns)
             if not task.is_waiting:
                 asks += self._start(task, self._between_beats)
         return asks
@@ -313,6 +315,15 @@ class FleetReader:
         for reads in self._asked.values():
             reads.known_pods.steps = self._nonces.steps(reads.pods)
             reads.known_pods.next_batch = None
+
+    def _end_of_nonces(self) -> int:
+        """Return the boot time from which no more nonces are asked for."""
+        third_ns = self._interval_ms * NS_PER_MS // 3
+        longest_ns = min(4 * third_ns, self._fleet.silent_ns // 5)
+        time_ns = max(third_ns, min(third_ns * self._nonces.unread // NONCES_IN_TIME, longest_ns))
+        # After a late beat, the work between beats still takes most of the time for a while.
+        working = (task.until for task in self._between_beats.values())
+        return max([self._began, *working]) + time_ns
 
     def _begin_searches(self) -> None:
         searches = [reads.pods.search for reads in self._asked.values()]

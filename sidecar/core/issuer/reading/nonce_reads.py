@@ -15,6 +15,7 @@ Rules:
 """
 
 from collections.abc import Sequence
+from operator import attrgetter
 
 from sidecar.core.instant import BootNs
 from sidecar.core.issuer.reading.batches import Batch, Steps
@@ -25,6 +26,7 @@ from sidecar.core.peers.replies import BatchReply
 
 FIRST_ENTRIES = 256  # in the first batch, which small services should get even if the peer is slow
 BATCH_ENTRIES = 2048
+_LAST_READ = attrgetter("life.read_at")
 
 
 class NonceReads:
@@ -52,7 +54,7 @@ class NonceReads:
                 known = earlier.known.by_instance
                 is_same = not pods or peer.known.by_instance.keys() <= known.keys()
                 pods = [] if is_same else [pod for pod in pods if pod.key_id not in known]
-            self._queues[peer] = in_fair_order(pods, _last_read) if is_behind else list(pods)
+            self._queues[peer] = in_fair_order(pods, _LAST_READ) if is_behind else list(pods)
 
     @property
     def unread(self) -> int:
@@ -116,7 +118,3 @@ class NonceReads:
             known = later.known.by_instance
             self._queues[later] += [known[pod.key_id] for pod in pods if pod.key_id in known]
             pods = [pod for pod in pods if pod.key_id not in known]
-
-
-def _last_read(pod: KnownPod) -> int:
-    return pod.life.read_at

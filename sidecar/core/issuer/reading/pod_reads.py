@@ -134,6 +134,7 @@ class PodReads:
         while self._due and len(pods) < min(count, self._due_left):
             if (pod := self._due.pop()).entry[:HINT_BYTES] not in verified:
                 pods.append(pod)
+                pod.life.checked_at = self._began
         self._due_left -= len(pods)
         replies = (yield Batch([get_report(pod.keys) for pod in pods])) if pods else ()
         if replies is None:
@@ -153,7 +154,8 @@ class PodReads:
             count = self._new_left if is_last else self._slices * BATCH_REPORTS
             has_read = yield from self._read_waiting(count)
             if self.has_due and not self._only_reports:
-                yield from self.read_due(self._slices)
+                # A known pod has a leaf already, so new ones get most of the time.
+                yield from self.read_due(max(1, self._slices // (4 if has_read else 1)))
             elif not has_read and not self.search.is_due:
                 self._slices = 1
                 yield None

@@ -6,6 +6,8 @@ import pytest
 
 from sidecar.core.follower.events import PeerFailed
 from sidecar.core.issuer.events import AskPeer, Lane
+from sidecar.core.issuer.reading import fleet_reader, nonce_reads
+from sidecar.core.issuer.reading.pod_reads import PodReads
 from sidecar.core.objects import fleet_leaves
 from sidecar.core.peers.pod_keys import PodKeys
 from tests.core.issuer_pods import Pod, start_pods
@@ -154,3 +156,34 @@ def test_no_beat_waits_for_a_batch_that_was_sent_between_beats() -> None:
     )
     world.must_beat()
     assert all(beats(world, pods[0], 3))
+
+
+@pytest.mark.parametrize(("is_busy", "seconds"), [(True, 240), (False, 60)])
+def test_only_a_busy_authority_keeps_a_pod_whose_entries_name_a_report_that_it_lacks(
+    monkeypatch, is_busy, seconds
+) -> None:
+    world, pod = known_pod()
+    if is_busy:
+        monkeypatch.setattr(PodReads, "has_due", False)
+    pod.write(())
+    while beats(world, pod, 1) and world.issuer.fleet.members:
+        world.ms += 7000
+    assert seconds < world.ms / 1000 < seconds + 9
+
+
+def test_more_nonces_get_more_time_up_to_a_limit(monkeypatch) -> None:
+    monkeypatch.setattr(nonce_reads, "FIRST_ENTRIES", 1)
+    monkeypatch.setattr(nonce_reads, "BATCH_ENTRIES", 1)
+    monkeypatch.setattr(fleet_reader, "NONCES_IN_TIME", 2)
+    world = World()
+    pods = start_pods(world, range(1, 21))
+    world.must_beat()
+
+    def slowly(command) -> None:
+        world.ms += 100 * (isinstance(command, AskPeer) and command.lane is Lane.KNOWN_PODS)
+
+    world.before = slowly
+    for pod in pods:
+        pod.write_nonce(bytes(16))
+    made = world.must_beat()
+    assert sum(pod.is_covered(made) for pod in pods) == 7
