@@ -18,6 +18,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Role
 from sidecar.fleet_view.instances import Instance
+from sidecar.fleet_view.names import list_names
 from sidecar.sync.redis_client import Peer
 
 _NOBODY = "nobody reports"
@@ -57,17 +58,18 @@ def wait(
         raise click.UsageError("--all waits for listed sidecars of any service; omit --service")
     target = options.resolve()
 
-    async def job(peers: Sequence[Peer]) -> _Progress:
+    async def job(peers: Sequence[Peer]) -> tuple[_Progress, str]:
         now = clock.now().wall
         trust = await peer_objects.find_newest_trust(peers, target.trust, now)
         newest = (await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)).newest
         roster = frozenset(() if newest is None else newest.predicate.scope.instances)
         ends_s = asyncio.get_running_loop().time() + timeout_ms / 1000
         fleet = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
-        return await _wait_for_epoch(fleet, number, roster, everybody=everybody, ends_s=ends_s)
+        progress = await _wait_for_epoch(fleet, number, roster, everybody=everybody, ends_s=ends_s)
+        return progress, fleet.reader.timeout_advice
 
     try:
-        serving, missing, gone, gaps = target.run(job)
+        (serving, missing, gone, gaps), advice = target.run(job)
     except CeremonyError as error:
         raise CliError(f"wait: {error}", console.BAD_DATA) from None
     live_fleet.print_warnings([*serving, *gone])
@@ -86,7 +88,7 @@ def wait(
     if missing:
         raise CliError(
             f"wait: epoch {number}: {len(serving)} of {len(serving) + len(missing)} after "
-            f"{timeout_ms} ms; behind: {', '.join(missing)}",
+            f"{timeout_ms} ms; behind: {list_names(missing)}{advice}",
             console.TIMED_OUT,
         )
     if output != "json":

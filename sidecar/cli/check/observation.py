@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 from sidecar import clock
-from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import lost_epoch, peer_objects, peer_orders, service_entries
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, ServiceEntries
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
 from sidecar.cli.check.shared_keys import read_claims
+from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.options.peer_options import TIMEOUT_MS
 from sidecar.core.decision import report_counters
@@ -158,7 +158,7 @@ async def _read_beats(peer: Peer, trust: Trust) -> list[BeatBody]:
 
 async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
     """Read until each sender has signed something new, or until a lease would have ended."""
-    reports = FleetReader(peers, seen.trust.domain, issuers=seen.trust.keys[Role.BEAT])
+    reports = CommandReader(peers, seen.trust.domain, issuers=seen.trust.keys[Role.BEAT])
     loop, ttl_ms = asyncio.get_running_loop(), seen.trust.body.limits.ttl_max_ms
     ends_s = loop.time() + min(ttl_ms, WATCH_MAX_MS) / 1000
     since: int | None = None
@@ -184,7 +184,8 @@ async def _watch(peers: Sequence[Peer], seen: Observation) -> None:
         # A clock that seems wrong is measured again, because a paused sender looks the same.
         if all(offset is not None and abs(offset) < POLL_S * 1000 for offset in offsets):
             break
-        if loop.time() >= ends_s:
+        # The first read of a large fleet can take all the time, and shows nobody as running.
+        if loop.time() >= ends_s and since is not None:
             break
         since = started
         await asyncio.sleep(POLL_S)

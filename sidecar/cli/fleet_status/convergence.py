@@ -115,7 +115,7 @@ def watch_fleet(
     _check_denials(view, check)
     if view.missing:
         raise CliError(
-            f"{view.line} after {timeout_ms} ms; behind: {', '.join(view.missing)}; the epoch "
+            f"{view.line} after {timeout_ms} ms; behind: {list_names(view.missing)}; the epoch "
             f"stays in force: wait longer with epochgate wait --epoch {epoch.seq}, or undo it with "
             "epochgate epoch rollback",
             console.TIMED_OUT,

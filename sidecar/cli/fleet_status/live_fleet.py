@@ -5,9 +5,9 @@ from collections.abc import Collection, Sequence
 from collections.abc import Set as AbstractSet
 
 from sidecar import clock
-from sidecar.authority.fleet import FleetReader
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
@@ -36,7 +36,7 @@ class LiveFleet(FleetWatch):
         issuers: Collection[str] = (), *, only: Collection[str] = (),
     ) -> None:  # fmt: skip
         super().__init__(services)
-        self.reader = FleetReader(peers, domain, services or only, issuers)
+        self.reader = CommandReader(peers, domain, services or only, issuers)
         self._peer_count = len(peers)
 
     def list_gaps(self, roster: AbstractSet[str] = frozenset()) -> list[str]:
@@ -62,10 +62,12 @@ class LiveFleet(FleetWatch):
         # Sidecars that start meanwhile must not keep the command waiting.
         ends_s = asyncio.get_running_loop().time() + CONFIRM_MAX_MS / 1000 + 2 * POLL_S
         await self._read_with_note()
+        has_second_read = False
         while not self.is_settled and await self.poll(ends_s):
-            pass
-        # If one service floods the peers, each read is slow and finds further sidecars.
-        if not self.is_settled and self.reader.core.unread:
+            has_second_read = True
+        # The first read of a large fleet takes all that time. If one service floods the peers, each
+        # read is slow and finds further sidecars.
+        if not self.is_settled and (self.reader.core.unread or not has_second_read):
             await self.read(only_known=True)
         return self.instances
 

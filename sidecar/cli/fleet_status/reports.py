@@ -10,6 +10,7 @@ from sidecar.authority.fleet import FleetReader
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.output import console
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
@@ -24,7 +25,7 @@ async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -
 
     This never fails, because no pod may keep a command from signing.
     """
-    reader = FleetReader(peers, trust.domain, issuers=trust.keys[Role.BEAT])
+    reader = CommandReader(peers, trust.domain, issuers=trust.keys[Role.BEAT])
     members = await reader.read(clock.now())
     if reader.gaps and not reader.surplus:  # a hash with junk is read in another way the next time
         members = await reader.read(clock.now())

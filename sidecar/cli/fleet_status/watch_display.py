@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 HEADERS = ("instance", "epoch", "policy", "state", "age", "why", "holds")
 DENIAL_HEADERS = ("service", "denied before", "denied now", "result")
+LIVE_ROWS_MAX, SHOWN_ROWS = 200, 20  # drawing thousands of rows takes longer than reading them
 _COMPARED = ("instance", "epoch", "policy", "state", "reasons", "holds")  # a change is printed
 
 
@@ -77,6 +78,13 @@ def make_display(output: str) -> tuple[AbstractContextManager[object], Display]:
 
     live = Live(console=console.terminal(), refresh_per_second=10)
     return live, _LiveDisplay(live)
+
+
+def rows_for_terminal(rows: Sequence[Row]) -> Sequence[Row]:
+    """Return the rows of the live table. Of a large fleet, it shows first who is behind."""
+    if len(rows) <= LIVE_ROWS_MAX:
+        return rows
+    return sorted(rows, key=lambda row: row["holds"] is not False)[:SHOWN_ROWS]
 
 
 def _cells(row: Row) -> list[object]:
@@ -162,7 +170,9 @@ class _LiveDisplay:
         caption = f"{view.line} after {view.elapsed_ms / 1000:.1f} s"
         if requests := sum(one.after.requests for one in view.denials):
             caption += f"; {sum(one.after.denied for one in view.denials)} of {requests} denied"
-        self._live.update(console.make_table(HEADERS, map(_cells, view.rows), caption))
+        if len(rows := rows_for_terminal(view.rows)) < len(view.rows):
+            caption += f"; {len(view.rows) - len(rows):,} more rows in: epochgate status --fleet"
+        self._live.update(console.make_table(HEADERS, map(_cells, rows), caption))
 
     def end(self, view: FleetView) -> None:
         """Leave the last table on the terminal, and add the denials."""

@@ -15,6 +15,7 @@ from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
+from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.live_fleet import GAP_ADVICE
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
@@ -23,6 +24,7 @@ from sidecar.cli.output.console import CliError
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Role
+from sidecar.fleet_view.names import list_names
 from sidecar.randomness import fresh_bytes
 from sidecar.sync.redis_client import Peer
 
@@ -61,11 +63,11 @@ def halt_check(
     target = options.resolve()
     signers = load_keys(keys)
 
-    async def job(peers: Sequence[Peer]) -> tuple[Quoted, list[str]]:
+    async def job(peers: Sequence[Peer]) -> tuple[Quoted, CommandReader]:
         now = clock.now()
         trust = await peer_objects.find_newest_trust(peers, target.trust, now.wall)
         only = [service] if service else []
-        watch = FleetReader(peers, trust.domain, only, trust.keys[Role.BEAT])
+        watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT])
         services = {member.report.body.service for member in await watch.read(now)}
         if len(watch.failures) == len(peers):
             why = explain_failures(watch.failures)
@@ -86,26 +88,24 @@ def halt_check(
             why = explain_failures(results)
             raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
         ends_s = began_s + timeout_ms / 1000
-        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch.gaps
+        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch
 
     try:
-        quoted, gaps = target.run(job)
+        quoted, reader = target.run(job)
     except CeremonyError as error:
         raise CliError(f"halt-check: {error}", console.BAD_DATA) from None
-    _print_quotes(quoted, gaps, output)
-    _check_quotes(quoted, gaps, timeout_ms)
+    _print_quotes(quoted, reader.gaps, output)
+    _check_quotes(quoted, reader, timeout_ms)
 
 
-def _check_quotes(quoted: Quoted, gaps: Sequence[str], timeout_ms: int) -> None:
-    if gaps:
+def _check_quotes(quoted: Quoted, reader: CommandReader, timeout_ms: int) -> None:
+    if gaps := reader.gaps:
         problem = f"cannot look at all sidecars: {'; '.join(gaps)}; {GAP_ADVICE}"
         raise CliError(f"halt-check: {problem}", console.TIMED_OUT)
     missing = [name for name, ms in quoted.items() if ms is None]
     if missing or not quoted:
-        missing_names = ", ".join(missing) or "no instance reports"
-        raise CliError(
-            f"halt-check: no answer in {timeout_ms} ms: {missing_names}", console.TIMED_OUT
-        )
+        names = (list_names(missing) or "no instance reports") + reader.timeout_advice
+        raise CliError(f"halt-check: no answer in {timeout_ms} ms: {names}", console.TIMED_OUT)
 
 
 def _drill(challenge: str, service: str | None) -> OrderRequest:

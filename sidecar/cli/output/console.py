@@ -36,6 +36,7 @@ DIFFERENT = 83
 TIMED_OUT = 124  # as timeout(1)
 
 _COLORS = {"ok": "green", "warning": "yellow", "failed": "red"}
+_DRAWN_ROWS_MAX = 1000  # rich needs about a second for these; longer tables are plain text
 _CLEAR_LINE = "\r\x1b[K"
 
 
@@ -144,7 +145,8 @@ def table(headers: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
         headers: One short name for each column.
         rows: Cells of any type; None is printed as `-`.
     """
-    if sys.stdout.isatty():
+    rows = list(rows)
+    if sys.stdout.isatty() and len(rows) <= _DRAWN_ROWS_MAX:
         terminal().print(make_table(headers, rows))
         return
     cells = [[_cell(value) for value in row] for row in rows]

@@ -39,12 +39,14 @@ class Observation:
         sightings: The instances, by name.
         departed: See `Tracker`.
         gaps: Why instances may be missing.
+        read_ms: How long that read took.
     """
 
     at: Now
     sightings: Sequence[Sighting]
     departed: Sequence[str] = ()
     gaps: Sequence[str] = ()
+    read_ms: int = 0
 
 
 def pause_s(read_s: float, ttl_s: float) -> float:
@@ -149,7 +151,8 @@ class Monitor:
 
         sightings = await asyncio.to_thread(verify)
         departed = sorted(self._tracker.departed)
-        self._observation = Observation(replies.sent, sightings, departed, reader.gaps)
+        read_ms = (self._now().boot - replies.sent.boot) // NS_PER_MS
+        self._observation = Observation(replies.sent, sightings, departed, reader.gaps, read_ms)
         if reading.is_settled:
             self.history.add(sample(sightings, replies.sent.wall))
 

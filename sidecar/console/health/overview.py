@@ -12,7 +12,7 @@ from sidecar.core.decision import faults
 from sidecar.fleet_view import problems
 from sidecar.fleet_view.names import list_names
 
-# Rows are lists, because 4,096 objects would repeat these names for half a megabyte per update.
+# Rows are lists, because 4,000 objects would repeat these names for half a megabyte per update.
 COLUMNS = (
     "name", "service", "state", "kind", "cause", "reasons", "validations", "lease_left_ms", "epoch",
     "version", "audit_backlog", "notes",
@@ -20,6 +20,7 @@ COLUMNS = (
 WARNINGS_MAX = 8
 COMPARISONS_MAX = 12
 FAULTS_MAX = 4
+LARGE_FLEET = 1_000  # in a smaller one, a read is slow only because of a peer
 SEE_FLEET = "see: epochgate status --fleet"
 
 
@@ -182,7 +183,18 @@ def _ignored_halts(entries: Sequence[Entry]) -> Iterator[str]:
         )
 
 
+def warn_of_slow_read(observation: Observation, ttl_ms: int) -> Iterator[str]:
+    """Yield a warning if the fleet is so large that reports expire before they are read again."""
+    if len(observation.sightings) >= LARGE_FLEET and 2 * observation.read_ms > ttl_ms:
+        yield (
+            f"the console needs {observation.read_ms / 1000:.1f} s to read this fleet, which is "
+            f"more than half a lease, so serving instances may be shown as not known; {SEE_FLEET}"
+        )
+
+
 def _own_warnings(context: Context, observation: Observation | None) -> Iterator[str]:
+    if observation:
+        yield from warn_of_slow_read(observation, context.peers.ttl_ms)
     if observation and observation.departed:
         yield (
             f"the fleet no longer counts {list_names(observation.departed)}, which stopped "

@@ -42,6 +42,7 @@ from sidecar.core.objects.report import Report
 from sidecar.core.peers.pod_keys import PodKeys
 
 BATCHES_MAX = 512  # of one lane in one read
+KNOWN_PODS_MS = 10_000  # for a command: a known pod that it does not read would look silent
 SEARCH_BATCHES = 2  # of the search for pods before a beat: one page, and the first new reports
 SEARCH_PERIOD_MS = 1000  # a pass of several pages begins this often, on one peer in turn
 BURST_NAMES = 64  # while a pass finds so many new names, all peers are searched in each read
@@ -131,6 +132,11 @@ class FleetReader:
         return bool(self._waiting)
 
     @property
+    def fetched(self) -> int:
+        """The largest number of reports of pods that the current read has got from one peer."""
+        return max((len(reads.pods.offers()) for reads in self._asked.values()), default=0)
+
+    @property
     def refused(self) -> list[PeerId]:
         """The peers whose account may not look for the keys of pods."""
         return [peer for peer, reads in self._peers.items() if reads.pods.search.is_refused]
@@ -199,7 +205,7 @@ class FleetReader:
                 # A search with work left over goes on after the beat.
                 if not task.is_waiting and not (is_short and task.next_batch):
                     task.sent, task.sent_max = 0, SEARCH_BATCHES if is_short else BATCHES_MAX
-                    is_nonces = self._interval_ms and task is reads.known_pods
+                    is_nonces = task is reads.known_pods
                     task.until = nonces_until if is_nonces else now.boot + self._time_ns
                     asks += self._start(task, self._waiting)
         return asks
@@ -274,6 +280,7 @@ class FleetReader:
             if reads.pods.take_junk() or reads.hash.junk or reads.heads.junk:
                 reads.junk_at = now.boot
         self.unread = max((reads.pods.unread + reads.hash.unread for reads in heard), default=0)
+        self.unread += self._nonces.unread if self._only_reports else 0
         self.is_complete = bool(heard) and not self.unread and all(
             reads.hash.is_searched and (reads.pods.search.is_refused or since == self._began)
             for reads, since in zip(heard, searched, strict=True)
@@ -318,6 +325,8 @@ class FleetReader:
 
     def _end_of_nonces(self) -> int:
         """Return the boot time from which no more nonces are asked for."""
+        if not self._interval_ms:
+            return self._began + KNOWN_PODS_MS * NS_PER_MS
         third_ns = self._interval_ms * NS_PER_MS // 3
         longest_ns = min(4 * third_ns, self._fleet.silent_ns // 5)
         time_ns = max(third_ns, min(third_ns * self._nonces.unread // NONCES_IN_TIME, longest_ns))
