@@ -336,7 +336,7 @@ KEYS = (
     Planted("revoked_halt_key_obeyed", "Orders of revoked keys that once had the role count.", [
         (Trust._former_keys_after, " | successor.revoked", ""),
     ], "T2", {**STOLEN, "rotated": "halt", "thief": "halt", "theft_every_ms": 60, "faults_ms": 2000,
-              "calm_ms": 2500, "cut": "one", "cut_every_ms": 400}, 23),
+              "calm_ms": 2500, "cut": "one", "cut_every_ms": 400}, 51),
 )  # fmt: skip
 
 PLANTED = (*LEASES, *PEERS, *EPOCHS, *STORED_STATE, *HALTS, *AUTHORITIES, *KEYS)

@@ -27,7 +27,7 @@ PLANTED_IN_ROUNDS = (
     ], "O1", ORDERS),
     Planted("check_asks_one_peer", "An order check asks too few peers.", [
         (PeerReads.check_orders, "for peer in self._peers", "for peer in self._peers[:1]"),
-    ], "O1", ORDERS, 4),
+    ], "O1", ORDERS, 7),
     Planted("number_kept", "A number of orders is compared with one from another connection.", [
         (OrderCounts.is_unchanged, "self._counts.get(event.peer) == (event.connection, count)",
          "self._counts.get(event.peer, (0, -1))[1] == count"),
@@ -56,7 +56,7 @@ PLANTED_IN_ROUNDS = (
     Planted("changes_wait_for_the_next_report", "New orders and epochs make no report due.", [
         (ReportSchedule.is_due, " or summary.major != last.major", ""),
         (ReportSchedule.is_due, "_has_minor_change(summary, last) and", "False and"),
-    ], "F2", {**ROWS, "halt_every_ms": 1500, "scoped_rate": 1.0}, 2),
+    ], "F2", {**ROWS, "halt_every_ms": 1500, "scoped_rate": 1.0}, 3),
     Planted("no_regular_report", "Without a change, no report is ever due.", [
         (ReportSchedule.is_due, " or now_ms >= self._next_ms", ""),
     ], "F3", LONG),
