@@ -28,7 +28,7 @@ class Life:
             because the pod may have ended long ago.
         named_at: The same for entries that name the newest verified report.
         read_at: When an entry was last read on any peer.
-        checked_at: When any peer was last asked for a report that an entry has named.
+        checked_at: When a peer's reply for a report that an entry has named was last verified.
         body: The newest verified report.
         outdated: Boot IDs of the last processes that were replaced although their dates were later.
     """

@@ -134,7 +134,6 @@ class PodReads:
         while self._due and len(pods) < min(count, self._due_left):
             if (pod := self._due.pop()).entry[:HINT_BYTES] not in verified:
                 pods.append(pod)
-                pod.life.checked_at = self._began
         self._due_left -= len(pods)
         replies = (yield Batch([get_report(pod.keys) for pod in pods])) if pods else ()
         if replies is None:
@@ -144,6 +143,8 @@ class PodReads:
         for pod in pods:
             pod.checked_at, pod.is_due = self._began, False
         yield from self._offer([pod.keys for pod in pods], replies, [None] * len(pods))
+        for pod in pods:  # not earlier, or a pod could be dropped while its report is on the way
+            pod.life.checked_at = self._began
 
     def read_new(self) -> Steps:
         """Look for new names and read their reports, in turn with the reports that are due."""

@@ -187,3 +187,19 @@ def test_more_nonces_get_more_time_up_to_a_limit(monkeypatch) -> None:
         pod.write_nonce(bytes(16))
     made = world.must_beat()
     assert sum(pod.is_covered(made) for pod in pods) == 7
+
+
+def test_a_pod_is_not_dropped_because_the_read_of_its_next_report_has_failed() -> None:
+    world, pod = known_pod()
+    honest = world.answer
+    world.answer = lambda command: (
+        PeerFailed(command.peer, command.round, "timeout")
+        if isinstance(command, AskPeer) and command.commands[0][:2] in reads
+        else honest(command)
+    )
+    reads = {("GETRANGE", pod.keys(peer).report) for peer in PEERS}
+    pod.write()
+    for _ in range(10):
+        world.ms += 7000
+        beats(world, pod, 1)
+    assert world.issuer.fleet.members
