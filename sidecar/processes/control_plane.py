@@ -20,8 +20,8 @@ from sidecar.config import check, fingerprint
 from sidecar.config.read import Loaded
 from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
+from sidecar.core.decision.local_status import Details, LocalStatus
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.follower.delivery.local_status import Details, LocalStatus
 from sidecar.core.follower.reports import Identity
 from sidecar.core.log import checkpoint
 from sidecar.core.objects.trust import Trust

@@ -17,8 +17,8 @@ puts them on a queue of its own.
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
+from sidecar.core.decision.local_status import LocalStatus as LocalStatus  # noqa: PLC0414
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.follower.delivery.local_status import LocalStatus as LocalStatus  # noqa: PLC0414
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.lease.authority_watch import BeatsRead
 from sidecar.core.lease.quorum import PeerId

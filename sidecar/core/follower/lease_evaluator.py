@@ -24,8 +24,7 @@ from sidecar.core.follower import lifecycle as steps
 from sidecar.core.follower.epoch_demands import EpochContent, LeaseGrant, ReportDelivery
 from sidecar.core.follower.follower_config import FollowerConfig, report_interval_ms
 from sidecar.core.follower.lifecycle import LifecycleTracker
-from sidecar.core.follower.newest_epoch import NewestEpoch
-from sidecar.core.follower.reading.pace import Pace
+from sidecar.core.follower.pace import Pace
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.follower.round import Round
 from sidecar.core.follower.runtime_integrity import RuntimeIntegrity
@@ -34,6 +33,7 @@ from sidecar.core.instant import Now, WallMs
 from sidecar.core.lease import lease, quorum
 from sidecar.core.lease.clock_watch import ClockWatch
 from sidecar.core.lease.lease import Lease, LeaseCandidates, LeaseTerms
+from sidecar.core.lease.newest_epoch import NewestEpoch
 from sidecar.core.lease.quorum import Agreement, Vote
 from sidecar.core.objects import services
 from sidecar.core.objects.beat import Beat

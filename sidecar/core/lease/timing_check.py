@@ -8,7 +8,7 @@ With the freshness `nonce`, the skew does not matter, but a report has to reach 
 
     ttl * (1 - drift)  >  poll + (MISSES + 1) * interval + 2 * publish + poll + 2 * timeout
 
-While beats arrive, a sidecar reads them only once in each interval (`follower/reading/pace.py`).
+While beats arrive, a sidecar reads them only once in each interval (`follower/pace.py`).
 After a lost beat it reads each `poll` again, so only the first `poll` of the second inequality
 grows, to that longer pause. If the inequality is then false, the sidecar keeps reading each `poll`.
 So the longer pause makes no configuration and no profile invalid.

@@ -7,9 +7,9 @@ from sidecar.clock import Clock
 from sidecar.config.sections import Sync
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
+from sidecar.core.decision.local_status import Details, LocalStatus
 from sidecar.core.decision.report_counters import SILENT_MIN_MS, GateFigures, Traffic
 from sidecar.core.decision.snapshot import Hold, HoldKind
-from sidecar.core.follower.delivery.local_status import Details, LocalStatus
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease.authority_watch import AuthorityState
 from sidecar.core.reason import Reason

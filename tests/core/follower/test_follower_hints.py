@@ -3,7 +3,7 @@
 import pytest
 
 from sidecar.core.follower import events as ev
-from sidecar.core.follower.reading.pace import AFTER_ORDERS_MS
+from sidecar.core.follower.pace import AFTER_ORDERS_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.reason import Reason
 from tests.builders import now

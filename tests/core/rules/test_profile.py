@@ -37,7 +37,7 @@ def test_each_field_of_a_profile_is_compiled() -> None:
         name="strict", sha256=canonical.digest(raw), raw=raw, freshness="clock", ttl_ms=3000,
         skew_ms=600, interval_ms=400, poll_ms=200, peers=5, read=4, write=3, drain_max_ms=5000,
         strict=True, omits_paths=True, checkpoint_age_ms=1000, unacked_ms=5000, witnesses=2,
-        parent_required=True,
+        parent_required=True, publish_ms=100,
     )  # fmt: skip
 
 

@@ -1,6 +1,6 @@
 """Planted bugs in how sidecars write their own keys, and in how authorities read them."""
 
-from sidecar.core.follower.reading.pace import Pace
+from sidecar.core.follower.pace import Pace
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.issuer.instances.fleet_tree import TreeBuilder

@@ -7,10 +7,10 @@ import msgspec
 
 from sidecar.core import canonical
 from sidecar.core.decision import report_counters
+from sidecar.core.decision.local_status import LocalStatus
 from sidecar.core.decision.report_counters import SILENT_AFTER
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.envelope import KeyId
-from sidecar.core.follower.delivery.local_status import LocalStatus
 from sidecar.core.follower.delivery.own_leaves import SentReport
 from sidecar.core.follower.delivery.report_schedule import Summary
 from sidecar.core.instant import NS_PER_MS, Now

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from sidecar.core.decision.local_status import LocalStatus
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind
-from sidecar.core.follower.delivery.local_status import LocalStatus
 from sidecar.core.follower.delivery.report_content import summarize
 from sidecar.core.objects.report import Lifecycle, Measured
 from sidecar.core.objects.trust import Mark, TrustRef

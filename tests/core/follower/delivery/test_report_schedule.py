@@ -7,9 +7,9 @@ from typing import Any
 
 import pytest
 
+from sidecar.core.decision.local_status import LocalStatus
 from sidecar.core.decision.report_counters import Traffic
 from sidecar.core.decision.snapshot import Hold, HoldKind
-from sidecar.core.follower.delivery.local_status import LocalStatus
 from sidecar.core.follower.delivery.report_schedule import ReportSchedule, Summary
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.instant import NS_PER_MS

@@ -1,6 +1,6 @@
 """A newer epoch supersedes leases under older ones."""
 
-from sidecar.core.follower.newest_epoch import NewestEpoch
+from sidecar.core.lease.newest_epoch import NewestEpoch
 from sidecar.core.objects.beat import Beat
 from tests import builders
 

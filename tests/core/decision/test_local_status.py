@@ -1,6 +1,6 @@
 """The details of a status are read only for a report."""
 
-from sidecar.core.follower.delivery.local_status import LocalStatus
+from sidecar.core.decision.local_status import LocalStatus
 from sidecar.core.objects.report import AuditHead
 
 
