@@ -44,7 +44,7 @@ from sidecar.core.peers.pod_keys import PodKeys
 BATCHES_MAX = 512  # of one lane in one read
 KNOWN_PODS_MS = 10_000  # for a command: a known pod that it does not read would look silent
 SEARCH_BATCHES = 2  # of the search for pods before a beat: one page, and the first new reports
-SEARCH_PERIOD_MS = 1000  # a pass of several pages begins this often, on one peer in turn
+SEARCH_PERIOD_MS = 1000  # a long pass begins this often, on one peer in turn
 BURST_NAMES = 64  # while a pass finds so many new names, all peers are searched in each read
 NONCES_IN_TIME = 4096  # more nonces get more time, so that a busy authority still reads them all
 BURST_READS = 24  # for so many reads in a row, new pods get all the time between beats

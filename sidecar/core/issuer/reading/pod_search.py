@@ -3,7 +3,7 @@
 Rules:
 
 * A pass of SCAN asks only for the keys of reports, so the peer skips whatever else a pod invents.
-  A long pass continues over several reads. A pass of one page is made in each read; the reader
+  A long pass continues over several reads. A short pass is made in each read; the reader
   decides when a longer one begins.
 * New names wait until their reports are read. Each service has a limited queue of its own, and the
   shortest queues come first. So a service that invents names delays only its own new pods.
@@ -27,6 +27,7 @@ from sidecar.core.peers.replies import BatchReply
 
 SCAN_COUNT = 4096  # keys that the peer looks at for one SCAN
 JUNK_PART = 4  # and it looks at this many times fewer for junk
+SHORT_PASS = 256  # names
 SHORT_QUEUE = 64  # new names of a service that writes invalid reports
 SCAN_MAX_BYTES = 2 * 1024 * 1024
 REFUSED_READS = 4  # a refused SCAN is tried again after this many reads
@@ -50,7 +51,7 @@ class PodSearch:
         searched_from: Boot time at which the last complete pass began, or None.
         junk: Number of invalid keys that were seen.
         found: Number of new names in the current pass, or else in the last one.
-        is_long: Whether that pass has more than one page.
+        is_long: Whether that pass has more than one page, or more than `SHORT_PASS` names.
     """
 
     def __init__(
@@ -130,7 +131,7 @@ class PodSearch:
             self._is_pass_wanted |= self.is_pass_over
             return
         if self.is_pass_over:
-            self.found, self.is_long = 0, page[0] != b"0"
+            self.found, self.is_long = 0, page[0] != b"0" or len(page[1]) > SHORT_PASS
         self._cursor, self._count = page[0], min(SCAN_COUNT, self._count * 2)
         self._queue([key for key in page[1] if key not in self._known])
         if self._has_asked_for_junk and (junk_page := _page(replies[-2])):
