@@ -52,10 +52,12 @@ def measure(fleet: Deployment, replay: Replay, size: int, seconds: float) -> dic
         errors = fleet.peer_total("total_error_replies")
         round_ms, round_bytes = _peer_cost(fleet, replay.whole_round, count)
         errors = fleet.peer_total("total_error_replies") - errors
+    # This is a difference of two measurements, which a busy machine can make useless.
+    if (for_beats_ms := peer_ms - rounds * writes_ms) > 0:
+        figures["peer: CPU per beat, ms"] = for_beats_ms / beats
     return figures | {
         "slowdown": fleet.setup.slowdown,
         "authority: new instances per CPU second": added / intake_s,
-        "peer: CPU per beat, ms": max(0, peer_ms - rounds * writes_ms) / beats,
         "peer: CPU per round, ms": round_ms,
         "peer: payload per round, KB": round_bytes / 1000,
         "refused commands": errors,

@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import os
 import time
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,6 +18,7 @@ from sidecar.cli.output.console import CliError
 
 HALTED = 50  # sidecars that get the halts, if so many run
 SLOWDOWNS = (1, 2, 4)
+BUSY_MAX = 0.4  # of all cores, for idle sidecars; the rest is for those that start, and for peers
 LONG = "first sidecars"
 PER_POD = ("CPU, ms per s", "memory, MiB", "payload, KB per s")
 # A figure with one of these endings has to be 0.
@@ -83,7 +85,7 @@ class Run:
                 references.running(self.figures) if plan.compare else contextlib.nullcontext({})
             )
             with compared as others:
-                self._idle(fleet, others)
+                too_large = self._idle(fleet, others)
             while len(fleet.sidecars) > HALTED:
                 fleet.sidecars.pop().end()
             size, times_ms = len(fleet.sidecars), self._halts(fleet, 0)
@@ -95,15 +97,22 @@ class Run:
                 times_ms[halts.USUAL] += self._halts(fleet, len(times_ms[halts.USUAL]))[halts.USUAL]
         if plan.halts:
             self.figures |= {"halt: sidecars": size, **halts.percentiles(times_ms)}
+        if too_large:
+            self._idle_at_half_pace(too_large)
 
-    def _idle(self, fleet: Deployment, others: Mapping[str, Sequence[int]]) -> None:
-        plan, first = self._plan, {}
+    def _idle(self, fleet: Deployment, others: Mapping[str, Sequence[int]]) -> Sequence[int]:
+        """Measure each size, and return those that the machine cannot run at the default pace."""
+        plan, first, groups = self._plan, {}, []
         for size in plan.followers:
+            each_ms = self.figures[f"{groups[-1]}: {PER_POD[0]}"] if groups else 0
+            if size * each_ms > BUSY_MAX * 1000 * len(os.sched_getaffinity(0)):
+                break
             planned_s = (size - len(fleet.sidecars)) * _SIDECAR_S + plan.seconds
             self._progress.step(f"{size} sidecars", planned_s)
             self._add(f"{size} sidecars", followers.idle(fleet, size, plan.seconds, others))
             first = first or meter.read([sidecar.pid for sidecar in fleet.sidecars])
-        groups = [f"{size} sidecars: sidecar" for size in plan.followers]
+            groups.append(f"{size} sidecars: sidecar")
+        too_large = plan.followers[len(groups) :]
         # Some work is done only once a minute. The first sidecars have run long enough to show it.
         if len(groups) > 1:
             used = list(meter.since(first).values())
@@ -112,6 +121,15 @@ class Run:
         for name in PER_POD:
             highest = max(self.figures[f"{group}: {name}"] for group in groups)
             self.figures[f"idle sidecar: {name}"] = highest
+        return too_large
+
+    def _idle_at_half_pace(self, sizes: Sequence[int]) -> None:
+        """Measure fleets with doubled intervals. Their figures count for no target."""
+        with deployed(replace(self._setup, slowdown=2)) as fleet:
+            for size in sizes:
+                self._progress.step(f"{size} sidecars at half the pace", size * _SIDECAR_S)
+                figures = followers.idle(fleet, size, self._plan.seconds, {})
+                self._add(f"{size} sidecars", {**figures, "slowdown": 2})
 
     def _halts(self, fleet: Deployment, sent: int) -> dict[str, list[float]]:
         """Send the next series of usual halts; after the first one, also all other halts."""

@@ -41,6 +41,11 @@ def real(document: Document) -> str:
     """Return the cost of real sidecars, with the machine and the failures of the run."""
     (figures,) = document["rounds"]
     rows = {f"{size} sidecars": f"{size:,}" for size in document["options"]["followers"]}
+    rows |= {
+        prefix: f"{label}, with doubled intervals"
+        for prefix, label in rows.items()
+        if f"{prefix}: slowdown" in figures
+    }
     parts = [tables.source(document), _table("sidecars", rows, _REAL, figures)]
     if seconds := figures.get(f"{LONG}: time, s"):
         parts.append(
