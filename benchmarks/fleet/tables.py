@@ -7,6 +7,7 @@ from benchmarks.fleet.halts import HISTORY_HALTS, LONG_HISTORY, NO_HINTS, SILENT
 from benchmarks.fleet.references import ENVOY, FIRST_RELEASE
 from benchmarks.fleet.run import LONG
 from benchmarks.tables import Document
+from sidecar.core.issuer.fleet import INSTANCES_MAX
 
 Figures = Mapping[str, float]
 
@@ -49,8 +50,8 @@ def real(document: Document) -> str:
     parts = [tables.source(document), _table("sidecars", rows, _REAL, figures)]
     if seconds := figures.get(f"{LONG}: time, s"):
         parts.append(
-            f"Each row covers {document['options']['seconds']:g} s. Over {seconds:.0f} s, which "
-            "include the work that a sidecar does only once a minute, the first sidecars needed "
+            f"Each row covers {document['options']['seconds']:g} s. A sidecar does some work only "
+            f"once a minute. Over {seconds:.0f} s, the first sidecars needed "
             f"{_cell(figures[f'{LONG}: CPU, ms per s'])} ms/s each."
         )
     if own := figures.get("start to first permit, ms"):
@@ -75,7 +76,7 @@ def replayed(document: Document) -> str:
     parts = [_table("instances", rows, _REPLAYED, figures)]
     if slower := [
         f"{label} instances needed {factor} times the default intervals on this machine."
-        for prefix, label in {**rows, "beyond the limit": "The largest number of"}.items()
+        for prefix, label in {**rows, "beyond the limit": f"{INSTANCES_MAX:,}"}.items()
         if (factor := figures.get(f"{prefix}: slowdown", 1)) > 1
     ]:
         parts.append(" ".join(slower))
