@@ -3,10 +3,11 @@
 The end is the time in the sidecar's own log line, which it writes after the gate has closed. Each
 halt is cleared, and every gate is open again, before the next one is sent.
 
-Peers keep all orders, and a sidecar reads all of them when their number changes. So the usual halts
-are sent in short series, each to a new fleet, and a long history is a condition of its own.
+Peers keep all orders, and after each order a sidecar reads all of them once. So the usual halts are
+sent in short series, each to a new fleet, and a long history is a condition of its own.
 """
 
+import asyncio
 import contextlib
 import json
 import math
@@ -20,20 +21,23 @@ from datetime import datetime
 import click
 
 from benchmarks.fleet.deployment import DOMAIN, START_S, Deployment
-from benchmarks.fleet.traffic import Line
 from sidecar import clock, signer
 from sidecar.authority.signing import object_signer, peer_objects
+from sidecar.authority.signing.order_delivery import publish_order
 from sidecar.cli.local_fleet import processes
+from sidecar.cli.local_fleet.processes import HOST
 from sidecar.cli.local_fleet.sidecar import Sidecar
+from sidecar.config.sections import PeerAddress
 from sidecar.core.objects.halt import Order
 from sidecar.core.peers import redis_keys
-from sidecar.sync import resp_commands
+from sidecar.sync.redis_client import Peer
 
 USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
 LONG_HISTORY = "halt after many orders"
 SERIES = 20  # usual halts for one fleet
 HISTORY_HALTS = 100  # cleared halts in a long history
 OTHER_HALTS = 10  # For this many usual halts, one is sent under each of the other conditions.
+WAIT_MS = 1000  # for the reply of a peer
 POLL_S = 0.06  # Reading the logs must take little CPU time from the sidecars.
 PAUSE_S = (0.05, 0.3)  # before each halt, so that it meets the sidecars in any part of a round
 
@@ -59,15 +63,20 @@ class _Gate:
 
 
 class _Operator:
-    """Signs orders, and sends each to all peers without waiting for one of them."""
+    """Signs orders, and sends them as `epochgate halt` does, on connections that are open."""
 
     def __init__(self, fleet: Deployment) -> None:
         self._trust = fleet.trust()
         keys = fleet.folder / "trust/keys"
         self._halt_keys = [signer.load(path) for path in keys.glob("halt-*.key")]
         self._resume_keys = [signer.load(path) for path in keys.glob("resume-*.key")]
-        self._lines = [Line(peer.port) for peer in fleet.peers]
-        self._send(resp_commands.encode([("AUTH", *fleet.accounts.administrator)]))
+        self._runner = asyncio.Runner()
+        self._peers = [
+            Peer(PeerAddress(peer.name, HOST, peer.port, 0, *fleet.accounts.administrator), WAIT_MS)
+            for peer in fleet.peers
+        ]
+        for peer in self._peers:
+            self._runner.run(peer.hello(b"connect"))
 
     def sign(self, clears: Order | None = None) -> Order:
         request = object_signer.OrderRequest("benchmark", clears=clears and clears.body.halt_id)
@@ -77,19 +86,19 @@ class _Operator:
         )
 
     def publish(self, order: Order, *, has_hint: bool = True) -> float:
-        commands = peer_objects.order_commands(self._trust, order)
-        batch = resp_commands.encode([one for one in commands if has_hint or one[0] != "PUBLISH"])
+        store, _hint = peer_objects.order_commands(self._trust, order)
         sent_s = time.time()
-        self._send(batch)
+        self._runner.run(
+            publish_order(self._peers, self._trust, order)
+            if has_hint
+            else peer_objects.publish(self._peers, [store])
+        )
         return sent_s
 
     def close(self) -> None:
-        for line in self._lines:
-            line.close()
-
-    def _send(self, batch: bytes) -> None:
-        for line in self._lines:
-            line.send(batch)
+        for peer in self._peers:
+            peer.close()
+        self._runner.close()
 
 
 def usual(fleet: Deployment, count: int) -> list[float]:

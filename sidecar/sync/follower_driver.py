@@ -3,9 +3,11 @@
 * The follower handles one event at a time, in the callback in which the event arrives. An exception
   there ends the process, so that a follower with a bug can't keep the gate open.
 * Each peer has a connection and timeouts of its own, so a slow peer doesn't delay the others.
-* Hints tell that something has changed, and their content is ignored. The first hint is passed on
-  at once. Further ones, also those of other peers, wait until `HINT_GAP_S` has passed, and longer
-  during a halt. So all gates on a machine close before any sidecar reads the same halt again.
+* A hint may contain a halt, which the follower verifies at once; of each peer at most one in
+  `HINT_GAP_S`. If it is valid and new, nothing has to be read, also for its copies on other peers.
+* Any other hint starts a read. The first one is passed on at once. Further ones, also those of
+  other peers, wait until `HINT_GAP_S` has passed, and longer during a halt. So all gates on a
+  machine close before any sidecar reads the same halt again.
 * Marks are stored in a separate thread, so that other blocked threads can't delay a lease.
 * The follower evaluates all replies, not this module.
 """
@@ -55,8 +57,8 @@ class PeerReader(Protocol):
     async def exchange(self, command: ev.ReadPeer, tag: bytes) -> ev.PeerReplied:
         """Like `send`, but return the reply or raise the error."""
 
-    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
-        """Call `on_hint` after messages on the channel."""
+    def listen(self, channel: str, on_hint: Callable[[bytes], None]) -> None:
+        """Pass the messages of the channel to `on_hint`."""
 
 
 class Saver(Protocol):
@@ -112,6 +114,8 @@ class FollowerDriver:
         self._hint_timer: asyncio.TimerHandle | None = None
         self._next_hint_s = 0.0
         self._waiting_hints: dict[PeerId, None] = {}
+        self._next_halt_s: dict[PeerId, float] = {}
+        self._hinted_halt = b""  # the latest one that was valid and new
         self._tags = count(int.from_bytes(random_bytes(7)))
 
     @property
@@ -227,7 +231,9 @@ class FollowerDriver:
         else:
             self._fail(error)
 
-    def _on_hint(self, peer: PeerId) -> None:
+    def _on_hint(self, peer: PeerId, content: bytes) -> None:
+        if content and (content == self._hinted_halt or self._try_halt(peer, content)):
+            return
         left_s = self._next_hint_s - self._loop.time()
         if left_s <= 0:
             self._next_hint_s = self._loop.time() + HINT_GAP_S
@@ -236,6 +242,18 @@ class FollowerDriver:
         if not self._waiting_hints:
             self._hint_timer = self._loop.call_later(left_s, self._end_hint_gap)
         self._waiting_hints[peer] = None
+
+    def _try_halt(self, peer: PeerId, content: bytes) -> bool:
+        """Give the content of a hint to the follower, and return whether it was a new halt."""
+        now_s, known = self._loop.time(), self._follower.snapshot.orders
+        if now_s < self._next_halt_s.get(peer, now_s):
+            return False
+        self._next_halt_s[peer] = now_s + HINT_GAP_S
+        self.feed(ev.HaltHinted(content))
+        if self._follower.snapshot.orders is known:
+            return False
+        self._hinted_halt = content
+        return True
 
     def _end_hint_gap(self) -> None:
         if not self._follower.snapshot.holds:

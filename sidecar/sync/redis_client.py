@@ -78,8 +78,8 @@ class Peer:
         """Whether a connection is open for the next batch."""
         return self._pipeline.is_connected
 
-    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
-        """Call `on_hint` after messages on a channel, from the end of the next batch on.
+    def listen(self, channel: str, on_hint: Callable[[bytes], None]) -> None:
+        """Pass the messages of a channel to `on_hint`, from the end of the next batch on.
 
         Hints can be lost, and a peer may refuse to send any (`subscription.py`).
         """

@@ -35,8 +35,8 @@ class Listener(Protocol):
     def on_replies(self, replies: Replies) -> None:
         """Take the complete replies to the oldest batch."""
 
-    def on_messages(self, count: int) -> None:
-        """Take the number of messages of a channel that have arrived."""
+    def on_messages(self, messages: list[bytes]) -> None:
+        """Take the messages of a channel that have arrived."""
 
     def on_failure(self, error: PeerError) -> None:
         """Take the reason why the connection has closed. No further replies follow."""
@@ -52,7 +52,7 @@ class _Question:
         if not self.done.done():
             self.done.set_result(None)
 
-    def on_messages(self, count: int) -> None:
+    def on_messages(self, messages: list[bytes]) -> None:
         pass  # the caller limits the time
 
     def on_failure(self, error: PeerError) -> None:
@@ -145,9 +145,10 @@ class Connection(asyncio.Protocol):
             except PeerError as error:
                 self.fail(error)
                 return
-            if parser.messages and self.listener is not None:
-                count, parser.messages = parser.messages, 0
-                self.listener.on_messages(count)
+            if messages := parser.messages:
+                parser.messages = []
+                if self.listener is not None:
+                    self.listener.on_messages(messages)
             if is_complete and self.listener is not None and self.error is None:
                 self.listener.on_replies(expected.popleft())
 

@@ -52,8 +52,8 @@ class Subscriber(Protocol):
     def on_idle(self) -> None:
         """Note that the connection is open, and that all its batches have been answered."""
 
-    def on_messages(self, count: int) -> PeerError | None:
-        """Take the number of new messages. Return an error to close the connection."""
+    def on_messages(self, messages: list[bytes]) -> PeerError | None:
+        """Take new messages. Return an error to close the connection."""
 
     def on_closed(self, error: PeerError | None) -> None:
         """Note that the connection has closed."""
@@ -145,12 +145,12 @@ class Pipeline:
         if self.subscriber is not None and not self._batches and self._connection is not None:
             self.subscriber.on_idle()
 
-    def on_messages(self, count: int) -> None:
-        """Pass on the number of messages that have arrived."""
+    def on_messages(self, messages: list[bytes]) -> None:
+        """Pass on the messages that have arrived."""
         connection = self._connection
         error: PeerError | None = PeerError(PeerFault.PROTOCOL, "a message without a subscription")
         if self.subscriber is not None:
-            error = self.subscriber.on_messages(count)
+            error = self.subscriber.on_messages(messages)
         if error is not None and connection is not None:
             connection.fail(error)
 

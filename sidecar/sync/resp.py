@@ -10,7 +10,7 @@
   others. Then errors are values, the nested reply of SCAN is accepted, and what is too long is
   dropped while it arrives.
 * With version 3 of the protocol, messages of a channel can arrive between any two replies. They
-  are counted, and their content is dropped.
+  are collected apart from the replies.
 
 The parser of redis-py is not used, because it accepts any length and any depth.
 
@@ -162,12 +162,12 @@ class ReplyParser:
     """Parses the bytes of one connection, in whatever pieces they arrive.
 
     Attributes:
-        messages: Number of messages of a channel so far. The caller resets it.
+        messages: The messages of a channel so far. The caller replaces the list.
         has_bytes: Whether some of the bytes have not been parsed yet.
     """
 
     def __init__(self) -> None:
-        self.messages = 0
+        self.messages: list[bytes] = []
         self.has_bytes = False
         self._buffer = b""  # the unparsed part begins at `_position`
         self._position = 0
@@ -293,22 +293,28 @@ class ReplyParser:
         return None
 
     def _parse_push(self, *, is_reply_due: bool) -> str | _Step:
-        """Count a message, or return the confirmation of SUBSCRIBE or UNSUBSCRIBE as a status."""
+        """Keep a message, or return the confirmation of SUBSCRIBE or UNSUBSCRIBE as a status."""
         buffer, start, end = self._buffer, self._position, self._position + PUSH_HEAD_MAX_BYTES
         push = _PUSH_HEAD.match(buffer, start, end)
         if push is None:
             if len(buffer) < end and buffer.count(b"\r\n", start) < _PUSH_HEAD_LINES:
                 return _MORE
             raise _unexpected("a malformed message of a channel")
-        self._position = push.end()
         if push[2]:
             if not is_reply_due:
                 raise _unexpected("a subscription has changed without a request")
+            self._position = push.end()
             return push[2].decode()
         if (length := int(push[1])) > MESSAGE_MAX_BYTES:
             raise PeerError(PeerFault.OVERSIZE, f"a message of {length} bytes on the channel")
-        self._drop_bytes = length + 2
-        self.messages += 1
+        end = push.end() + length
+        if len(buffer) < end + 2:
+            self._missing_bytes = end + 2 - len(buffer)
+            return _MORE
+        if buffer[end : end + 2] != b"\r\n":
+            raise _longer_than_announced()
+        self._position = end + 2
+        self.messages.append(buffer[push.end() : end])
         return _Step.TAKEN
 
     def _check_end(self, end: bytes | None) -> _Step:

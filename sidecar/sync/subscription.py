@@ -39,10 +39,11 @@ class Subscription:
     Args:
         pipeline: Has the connection.
         channel: The name of the channel.
-        on_hint: Is called after one or more messages. It must not raise an exception.
+        on_hint: Takes each message; equal ones that arrive together only once. It must not raise
+            an exception.
     """
 
-    def __init__(self, pipeline: Pipeline, channel: str, on_hint: Callable[[], None]) -> None:
+    def __init__(self, pipeline: Pipeline, channel: str, on_hint: Callable[[bytes], None]) -> None:
         self._pipeline, self._channel, self._on_hint = pipeline, channel, on_hint
         self._time = asyncio.get_running_loop().time
         self._has_version_3 = False
@@ -69,15 +70,16 @@ class Subscription:
             self._is_subscribed = False
             self._send(("UNSUBSCRIBE", self._channel), self._on_unsubscribed)
 
-    def on_messages(self, count: int) -> PeerError | None:
-        """Pass a hint on, or return an error if the peer may not send it."""
+    def on_messages(self, messages: list[bytes]) -> PeerError | None:
+        """Pass hints on, or return an error if the peer may not send them."""
         now_s = self._time()
         if now_s - self._hints_since_s >= 1:
             self._hints, self._hints_since_s = 0, now_s
-        self._hints += count
+        self._hints += len(messages)
         if not self._may_send_hints:
             return PeerError(PeerFault.PROTOCOL, "a message without a subscription")
-        self._on_hint()
+        for message in dict.fromkeys(messages[:HINTS_MAX]):
+            self._on_hint(message)
         if self._hints > HINTS_MAX and self._is_subscribed:
             self._pause()
             self.interrupt()

@@ -57,7 +57,7 @@ async def test_passes_batches_greetings_and_pushes(world: World, valkey: ValkeyS
     await peer.write([("SET", "key", b"other"), ("PUBLISH", "c", b"")], b"w")
     assert await world.read(peer) == (b"other",)
     hint = asyncio.Event()
-    peer.listen("c", hint.set)
+    peer.listen("c", lambda _: hint.set())
     await world.read(peer)
     while not valkey.do("PUBSUB", "NUMSUB", "c")[1]:  # type: ignore[index]
         await asyncio.sleep(0.01)

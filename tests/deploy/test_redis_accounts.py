@@ -86,7 +86,7 @@ async def test_the_reader_receives_published_messages(
 ) -> None:
     channel = redis_keys.push_channel(DOMAIN)
     reader, heard = peer(server, "reader"), asyncio.Event()
-    reader.listen(channel, heard.set)
+    reader.listen(channel, lambda _: heard.set())
     await reader.read((KEY,), (), 1000, b"tag")
     async with asyncio.timeout(10):
         # Nobody may be subscribed yet: publish until somebody was.

@@ -182,7 +182,7 @@ class SimulatedSidecar(Machine):
             self._life, lambda: self._feed(ev.RoundDue(self._world.rng.random(), self._nonce()))
         )
 
-    def hinted(self, peer: "PeerId") -> None:
+    def hinted(self, peer: "PeerId", content: bytes) -> None:
         """Deliver a hint of a peer, which may be late or lost."""
         now_ns = self._world.now_ns
         if not self.up or now_ns - self._hinted.get(peer, -HINT_GAP_NS) < HINT_GAP_NS:
@@ -190,8 +190,12 @@ class SimulatedSidecar(Machine):
         self._hinted[peer] = now_ns
 
         def heard() -> None:
-            jitter = self._world.rng.random()
-            self._feed(ev.PeerHinted(jitter, self._nonce(), peer=peer))
+            known = self._follower.snapshot.orders
+            if content and not self.is_old:
+                self.seen.hinted(self._truth, content)
+                self._feed(ev.HaltHinted(content))
+            if self.up and self._follower.snapshot.orders is known:
+                self._feed(ev.PeerHinted(self._world.rng.random(), self._nonce(), peer=peer))
 
         life = self._life
         self._network.hint(self.name, peer, lambda: self._now_or_later(life, heard))

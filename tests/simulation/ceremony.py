@@ -135,7 +135,7 @@ class Root:
 
         def change(peer: SimulatedPeer) -> None:
             peer.put(key, raw)
-            peer.published(peer.name)
+            peer.announce()
 
         self._office.publish(change)
 

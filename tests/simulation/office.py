@@ -92,7 +92,7 @@ class Office:
                 peer.put(redis_keys.blob_key(domain, canonical.digest(content)), content)
             peer.put(redis_keys.epoch_key(domain, made.sha256), raw)
             peer.put(redis_keys.head_key(domain), self._newest().sha256.encode())
-            peer.published(peer.name)
+            peer.announce()
 
         self.publish(change)
 
@@ -144,7 +144,7 @@ class Office:
 
         def change(peer: SimulatedPeer) -> None:
             peer.put_field(truth.halts_key, field, order.raw)
-            peer.published(peer.name)
+            peer.announce(truth.halts_key, order.raw)  # also a clear, which must not count
 
         rng, peers = self._world.rng, list(self._network.peers.values())
         if self._network.faulty and self._scenario.few_copies:

@@ -92,7 +92,7 @@ class SimulatedPeer:
         restarts: How often all its connections have ended.
         evicted_ns: True time at which it last evicted keys, -1 for never.
         troubled_ns: True time at which it last lost something or stopped lying, -1 for never.
-        published: Told of each message on the channel.
+        published: Takes each message on the channel.
         order_stored: Told of each value that is added to the hash of halts.
         accounts: Its accounts by name, or None if it permits everything to everybody.
         misleads: Takes the key and the value of a pod, and returns what an authority is told.
@@ -106,7 +106,7 @@ class SimulatedPeer:
         self.restarts = 0
         self.evicted_ns = -1
         self.troubled_ns = -1
-        self.published: Callable[[PeerId], None] = lambda _: None
+        self.published: Callable[[PeerId, bytes], None] = lambda *_: None
         self.order_stored: Callable[[PeerId, bytes], None] = lambda *_: None
         self.accounts: Mapping[str, Account] | None = None
         self.misleads: Callable[[str, bytes], bytes] | None = None
@@ -135,6 +135,12 @@ class SimulatedPeer:
         self.put(redis_keys.field_name(key, field), raw)
         if key.endswith(":halts"):
             self.order_stored(self.name, raw)
+
+    def announce(self, key: str = "", content: bytes = b"") -> None:
+        """PUBLISH. A lying peer replaces the content with a false value for its key."""
+        if content and self.lie in ("mixed", "replay", "garbage", "forge"):
+            content = self._library.lie(self.lie, key, self.world.rng) or b""
+        self.published(self.name, content)
 
     def drop_field(self, key: str, field: str) -> None:
         """HDEL."""

@@ -22,6 +22,7 @@ from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.follower.equivocation import SeenBeats
 from sidecar.core.follower.follower import Follower
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator
+from sidecar.core.follower.reply_verifier import ReplyVerifier
 from sidecar.core.follower.reports import Reporter
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.issuer import state as issued
@@ -242,6 +243,9 @@ HALTS = (
     Planted("halt_waits_for_the_round", "A halt is published only at the end of the round.", [
         (FollowerState.add_orders, "return True", "return False"),
     ], "S4", {"halt_every_ms": 500}, 2),
+    Planted("hinted_halt_ignored", "The halt in a hint closes no gate.", [
+        (ReplyVerifier.verify_hinted_halt, "return (order,)", "return ()"),
+    ], "S4", {"halt_every_ms": 500, "hint_rate": 1.0}, 2),
     Planted("one_clear_ends_all", "A clear ends all halts.", [
         (OrderSet.active, "order.body.halt_id not in cleared", "not cleared"),
     ], "I12", {"halt_every_ms": 300, "clear_every_ms": 500}),

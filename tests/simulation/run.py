@@ -193,10 +193,10 @@ class Stage:
         for peer in self._peers:
             peer.published, peer.order_stored = self._published, isolation.order_stored
 
-    def _published(self, peer: PeerId) -> None:
+    def _published(self, peer: PeerId, content: bytes) -> None:
         if self._scenario.hint_rate:
             for sidecar in self.sidecars:
-                sidecar.hinted(peer)
+                sidecar.hinted(peer, content)
 
     def start(self) -> None:
         """Publish the first epoch, and start all processes within one beat interval."""

@@ -205,6 +205,11 @@ class Seen:
         if known:
             self._order(self.orders.union(known))
 
+    def hinted(self, truth: Truth, raw: bytes) -> None:
+        """Record the content of a hint, which counts only if it is a halt."""
+        if raw in truth.orders and truth.orders[raw].body.clears is None:
+            self.ordered(truth, (raw,))
+
     def _order(self, orders: OrderSet) -> None:
         if orders.seq != self.orders.seq:
             self.orders = orders

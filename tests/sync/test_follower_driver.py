@@ -101,8 +101,8 @@ class Peer:
         values = {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}
         return PeerReplied(want.peer, want.round, values, self.takes or not want.writes)
 
-    def listen(self, channel: str, on_hint: Callable[[], None]) -> None:
-        self.hint = on_hint
+    def listen(self, channel: str, on_hint: Callable[[bytes], None]) -> None:
+        self.hint = lambda content=b"": on_hint(content)
 
 
 class Saver:
@@ -305,6 +305,43 @@ async def test_the_first_hint_is_read_at_once_and_those_of_other_peers_later(
     assert hints == ["a", "b", "c", "a"]
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
+
+
+@pytest.fixture
+async def resting(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
+    """Return a driver that has a lease and starts no further read by itself."""
+    monkeypatch.setattr(follower_driver, "HINT_GAP_S", 3600)
+    rig = Rig(poll_ms=3_600_000)
+    task = asyncio.get_running_loop().create_task(rig.driver.run())
+    await rig.rounds(1)
+    async with asyncio.timeout(10):
+        while rig.snapshot.lease is None:
+            await asyncio.sleep(0)
+    for peer in rig.peers.values():
+        peer.reads = 0
+    yield rig
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+
+
+async def test_a_halt_in_the_hints_of_all_peers_closes_the_gate_without_a_read(
+    resting: Rig,
+) -> None:
+    raw = builders.order_bytes(resting.shelf.trust, issued_at=clock.now().wall)
+    for peer in resting.peers.values():
+        peer.hint(raw)
+        assert [hold.reason for hold in resting.snapshot.holds] == [Reason.HALT_GLOBAL]
+    assert [peer.reads for peer in resting.peers.values()] == [0, 0, 0]
+
+
+async def test_forged_hints_delay_only_the_halts_of_their_own_peer(resting: Rig) -> None:
+    raw = builders.order_bytes(resting.shelf.trust, issued_at=clock.now().wall)
+    hostile, honest, _ = resting.peers.values()
+    hostile.hint(b"forged")
+    hostile.hint(raw)
+    assert (resting.snapshot.holds, hostile.reads) == ((), 1)
+    honest.hint(raw)
+    assert resting.snapshot.orders.stops_everything
 
 
 def reporting(rig: Rig, poll_ms: int = 20, **changes: Any) -> None:

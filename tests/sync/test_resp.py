@@ -90,7 +90,7 @@ lengths = st.lists(st.tuples(st.integers(0, 4), st.integers(1, 30), st.booleans(
 
 
 @given(lengths, st.integers(0, 200), st.integers(1, 300))
-def test_runs_of_values_keep_the_limits_and_messages_between_them_are_counted(
+def test_runs_of_values_keep_the_limits_and_messages_between_them_are_collected(
     lengths, limit: int, piece: int
 ) -> None:
     raw, wanted, left = b"", [], limit
@@ -108,7 +108,7 @@ def test_runs_of_values_keep_the_limits_and_messages_between_them_are_counted(
         parser.feed(raw[at : at + piece])
         ends.append(parser.parse(replies))
     assert (replies.values, ends.index(True)) == (wanted, len(ends) - 1)
-    assert parser.messages == sum(has_message for *_, has_message in lengths)
+    assert parser.messages == [b":1\r\n" for *_, has_message in lengths if has_message]
 
 
 @pytest.mark.parametrize(

@@ -22,9 +22,10 @@ class Client:
     """A peer that listens to the channel `c`."""
 
     def __init__(self, server, address=None):
-        self.server, self.hinted, self.tags = server, asyncio.Event(), 0
+        self.server, self.tags = server, 0
         self.peer = Peer(address or server.address(), 5000)
-        self.peer.listen("c", self.hinted.set)
+        self.hints = []
+        self.peer.listen("c", self.hints.append)
 
     async def read(self, strings=("s",), hashes=()):
         """Read, and then wait for the steps of the subscription that follow."""
@@ -58,9 +59,9 @@ async def test_hints_and_batches_share_one_connection(server, make_valkey, monke
         monkeypatch.setattr(servers, "valkey_server", lambda: path)
     client = Client(make_valkey())
     await client.read()
-    assert client.server.do("PUBLISH", "c", "ignored") == 1
+    assert client.server.do("PUBLISH", "c", "content") == 1
     assert await client.read(("s",), ("h",)) == {"s": (), "h": ()}
-    assert client.hinted.is_set()
+    assert client.hints == [b"content"]
     assert b"version" in await client.peer.hello(b"hello")
     assert client.connections == 1
     client.server.do("CLIENT", "KILL", "TYPE", "pubsub")

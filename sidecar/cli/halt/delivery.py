@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.order_delivery import publish_order
 from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.cli.options.peer_options import show_acks
 from sidecar.cli.output import console
@@ -31,11 +31,10 @@ def clear_command(trust: Trust, halt_id: str) -> str:
 
 async def deliver(peers: Sequence[Peer], trust: Trust, order: Order) -> dict[str, str]:
     """Write an order to all peers at once. Return peer -> `ok`, or why the write failed."""
-    commands = peer_objects.order_commands(trust, order)
     stored: list[str] = []
 
     async def write(peer: Peer) -> str:
-        result = (await peer_objects.publish([peer], commands))[peer.id]
+        result = (await publish_order([peer], trust, order))[peer.id]
         if result == OK:
             stored.append(peer.id)
         return result

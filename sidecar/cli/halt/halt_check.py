@@ -13,6 +13,7 @@ from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.order_delivery import publish_order
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.fleet_status.command_reader import CommandReader
@@ -83,7 +84,7 @@ def halt_check(
         )
         loop = asyncio.get_running_loop()
         began_s = loop.time()
-        results = await peer_objects.publish(peers, peer_objects.order_commands(trust, order))
+        results = await publish_order(peers, trust, order)
         if peer_objects.OK not in results.values():
             why = explain_failures(results)
             raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)

@@ -8,7 +8,8 @@ The follower does no I/O itself. Some commands are answered by an event:
     CheckAfter -> CheckDue
     Publish, RoundEnded, Conflict, LifecycleTrace, TrustAdopted -> nothing
 
-The events `PeerHinted`, `Measured` and `Ticked` have no command. `Ticked` precedes each `RoundDue`.
+The events `PeerHinted`, `HaltHinted`, `Measured` and `Ticked` have no command. `Ticked` precedes
+each `RoundDue`.
 
 In production a driver turns commands into Redis reads, writes to disk and timers. The simulation
 puts them on a queue of its own.
@@ -61,6 +62,13 @@ class PeerHinted:
     nonce: bytes = b""
     status: LocalStatus = NO_STATUS
     peer: PeerId | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class HaltHinted:
+    """A peer has sent these untrusted bytes in a hint. They count only if they are a valid halt."""
+
+    raw: bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,7 +144,7 @@ class Measured:
 
 
 Event = (
-    RoundDue | PeerHinted | CheckDue | Ticked | Measured
+    RoundDue | PeerHinted | HaltHinted | CheckDue | Ticked | Measured
     | PeerReplied | PeerFailed | Stored | StoreFailed
 )  # fmt: skip
 

@@ -5,7 +5,7 @@ Rules:
 1. A round reads every peer (`reading/`). A lease counts from the time at which the first reads were
    sent, and a late reply to an earlier round is dropped.
 2. One valid halt on one peer closes the gate at once; a lease needs a quorum. So halts are applied
-   as each reply arrives.
+   as each reply or hint arrives.
 3. The marks behind a lease are stored before the lease is published. A restriction is published
    first and stored afterwards, so that it never waits for a disk. A newer trust document is stored
    before it is used, and no lease is granted meanwhile.
@@ -111,6 +111,9 @@ class Follower:
                 return [*revoked, *self._check_orders(now)]
             case ev.RoundDue() | ev.PeerHinted():
                 return self._start_round(event, now)
+            case ev.HaltHinted(raw=raw):
+                halts = self._reply_evaluator.verifier.verify_hinted_halt(raw, now.wall)
+                return self._with_next_round(self._add_orders(halts), now)
             case ev.PeerReplied() | ev.PeerFailed():
                 if event.round == ORDERS_READ:
                     return self._on_orders_read(event, now)
@@ -149,9 +152,12 @@ class Follower:
 
     def _on_orders_read(self, event: ev.PeerReplied | ev.PeerFailed, now: Now) -> list[ev.Command]:
         values, reads = self._reads.take_orders(event, self._round, now)
-        if commands := self._read_orders(values, now):
+        return [*self._with_next_round(self._read_orders(values, now), now), *reads]
+
+    def _with_next_round(self, for_new_orders: list[ev.Command], now: Now) -> list[ev.Command]:
+        if for_new_orders:
             self._pace.on_new_orders(now)
-        return [*commands, *reads, *(self._hurry() if self._pace.is_round_due else ())]
+        return [*for_new_orders, *(self._hurry() if self._pace.is_round_due else ())]
 
     def _on_reply(self, event: ev.PeerReplied | ev.PeerFailed, now: Now) -> list[ev.Command]:
         current_round = self._round

@@ -30,7 +30,7 @@ from sidecar.core.rules.profile import Profile
 COMPARISONS_PER_TTL = 4  # of the clocks, at least; a gap of half a ttl revokes the lease
 PROMPT_PART = 4  # a reply is prompt if it takes less than `poll` divided by this
 INTERVAL_MAX_MS = 5_000  # of beats that rounds follow; nonce entries have to stay much younger
-AFTER_ORDERS_MS = 60  # other sidecars on this machine need the CPU for the same halt first
+AFTER_ORDERS_MS = 100  # other sidecars on this machine need the CPU for the same halt first
 GRACE_MS = 10  # for a round that is due at the same time as a check
 
 
@@ -92,13 +92,16 @@ class Pace:
     def hurry(self, current: Round, now: Now) -> list[ev.WakeAfter]:
         """Start a round that is not steady: now, or as soon as the current one has ended."""
         self.is_steady, self.is_round_due = False, True
-        delay_ms = max(0, self._rests_until - now.boot) // NS_PER_MS
-        return [] if current.waiting else [ev.WakeAfter(delay_ms)]
+        return [] if current.waiting else [self._wake_soon(now)]
+
+    def _wake_soon(self, now: Now) -> ev.WakeAfter:
+        return ev.WakeAfter(max(0, self._rests_until - now.boot) // NS_PER_MS)
 
     def on_new_orders(self, now: Now) -> None:
         """Have a round follow orders that were read outside one, after `AFTER_ORDERS_MS`."""
         self.is_round_due = True
-        self._rests_until = BootNs(now.boot + AFTER_ORDERS_MS * NS_PER_MS)
+        if not self._rests_until:  # or a series of orders could put off all rounds
+            self._rests_until = BootNs(now.boot + AFTER_ORDERS_MS * NS_PER_MS)
 
     def is_prompt(self, sent: BootNs, now: Now) -> bool:
         """Return whether a reply came so fast that a second read of its peer delays nothing."""
@@ -106,7 +109,7 @@ class Pace:
 
     def start_round(self, now: Now, jitter: float) -> ev.CheckAfter:
         """Return the timer for the first check, assuming that this round ends like the last one."""
-        self._read_at, self.is_round_due = now.boot, False
+        self._read_at, self._rests_until, self.is_round_due = now.boot, BootNs(0), False
         self._round_at = BootNs(now.boot + self._pause_ms(jitter) * NS_PER_MS)
         return self._next_check(now)
 
@@ -117,7 +120,9 @@ class Pace:
         self._steady_ms = ended.steady_ms or 0
         pause_ms = self._pause_ms(ended.jitter)
         self._round_at = BootNs(ended.sent.boot + pause_ms * NS_PER_MS)
-        return ev.WakeAfter(0 if self.is_round_due else max(1, pause_ms - ended.spent_ms(now)))
+        if self.is_round_due:
+            return self._wake_soon(now)
+        return ev.WakeAfter(max(1, pause_ms - ended.spent_ms(now)))
 
     def on_check_due(self, now: Now) -> tuple[bool, ev.CheckAfter]:
         """Return whether to ask the peers for orders now, and the timer for the next check."""

@@ -131,6 +131,19 @@ class ReplyVerifier:
         raws = values.get(self._halts_key)
         return self._find_orders(raws, now, set()) if raws else ()
 
+    def verify_hinted_halt(self, raw: bytes, now: WallMs) -> tuple[Order, ...]:
+        """Return the halt in the untrusted content of a hint, or nothing.
+
+        A clear is not taken from a hint, because opening the gate is not urgent. Forgeries are not
+        cached, so that they cannot push valid orders out of the cache.
+        """
+        key = canonical.digest(raw)
+        order = self._orders.get(key) or _reason_of(self._open_order, raw, now)
+        if not isinstance(order, Order) or order.body.action != "halt":
+            return ()
+        self._orders[key] = order
+        return (order,)
+
     def are_all_verified(self, raws: tuple[bytes, ...]) -> bool:
         """Return whether an earlier reply had these orders, each once and without a fault."""
         return not raws or any(

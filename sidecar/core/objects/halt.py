@@ -23,7 +23,6 @@ import msgspec
 
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Id16, Name, Strict, Text
-from sidecar.core.envelope import VerifiedPayload
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
@@ -97,7 +96,13 @@ def open_order(raw: bytes, trust: Trust, now: WallMs) -> Order:
     # A key must have been valid when it signed, not now. Otherwise a new sidecar could not verify a
     # halt whose key has expired since. A revoked key does not count in any case.
     signed_at = WallMs(min(body.issued_at, now))
-    return parse(trust.open_order(signed, roles, PAYLOAD_TYPE, signed_at), trust, raw)
+    verified = trust.open_order(signed, roles, PAYLOAD_TYPE, signed_at)
+    assert verified.body == signed.unverified_payload, "so the body need not be parsed again"
+    if body.type != TYPE or body.domain != trust.domain:
+        raise ProtocolError(Reason.TYPE_CONFUSION, "no halt or clear for this domain")
+    if (body.action == "clear") != (body.clears is not None):
+        raise ProtocolError(Reason.TYPE_CONFUSION, "only a clear can and must name what it clears")
+    return Order(verified.sha256, body, raw)
 
 
 def parse_unverified(raw: bytes) -> Order:
@@ -109,20 +114,6 @@ def parse_unverified(raw: bytes) -> Order:
     signed = envelope.parse(raw, MAX_BYTES)
     body = canonical.load(signed.unverified_payload, OrderBody, MAX_BYTES)
     return Order(canonical.digest(signed.unverified_payload), body, raw)
-
-
-def parse(payload: VerifiedPayload, trust: Trust, raw: bytes) -> Order:
-    """Parse an order whose signatures were verified.
-
-    Raises:
-        ProtocolError: TYPE_CONFUSION or NONCANONICAL.
-    """
-    body = canonical.load(payload.body, OrderBody, MAX_BYTES)
-    if body.type != TYPE or body.domain != trust.domain:
-        raise ProtocolError(Reason.TYPE_CONFUSION, "no halt or clear for this domain")
-    if (body.action == "clear") != (body.clears is not None):
-        raise ProtocolError(Reason.TYPE_CONFUSION, "only a clear can and must name what it clears")
-    return Order(payload.sha256, body, raw)
 
 
 def is_void(order: Order, trust: Trust) -> bool:
@@ -195,6 +186,8 @@ class OrderSet:
         sidecars cannot verify it and wait until it is cleared. After the clear it is removed,
         because they would otherwise wait without limit.
         """
+        if not trust.revoked:
+            return self
         voided = frozenset(order.sha256 for order in self.orders if is_void(order, trust))
         if not voided:
             return self

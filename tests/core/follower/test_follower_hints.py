@@ -1,16 +1,20 @@
-"""After a hint, orders are read at once and a round begins."""
+"""A hint brings a halt, or has the orders read at once. Then a round begins."""
 
 import pytest
 
 from sidecar.core.follower import events as ev
 from sidecar.core.follower.pace import AFTER_ORDERS_MS
 from sidecar.core.lease.quorum import PeerId
+from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
+from tests import builders
 from tests.builders import now
 from tests.core.follower.rig import (
+    CLEAR,
     FIRST,
     HALT,
     PEERS,
+    TRUST,
     A,
     B,
     C,
@@ -122,3 +126,56 @@ def test_a_round_follows_at_once(waiting: Rig) -> None:
     hint(waiting, 320)
     waiting.fail_read(B, 330)
     assert of_type(waiting.fail_read(C, 330), ev.WakeAfter) == [ev.WakeAfter(0)]
+
+
+def test_a_halt_in_a_hint_closes_the_gate_is_stored_and_is_followed_by_a_round() -> None:
+    rig = Rig()
+    rig.run_round(0, beat(FIRST, 1))
+    commands = rig.handle(ev.HaltHinted(HALT.raw), now(100))
+    assert rig.gate.closed_reason is Reason.HALT_GLOBAL
+    assert len(of_type(commands, ev.Store)) == 1
+    assert of_type(commands, ev.ReadPeer) == []
+    assert of_type(commands, ev.WakeAfter)[-1] == ev.WakeAfter(AFTER_ORDERS_MS)
+
+
+def test_a_halt_in_a_hint_waits_for_no_reply_of_its_round(waiting: Rig) -> None:
+    waiting.handle(ev.HaltHinted(HALT.raw), now(320))
+    assert waiting.gate.closed_reason is Reason.HALT_GLOBAL
+    waiting.fail_read(B, 330)
+    (wake,) = of_type(waiting.fail_read(C, 330), ev.WakeAfter)
+    assert wake.delay_ms == AFTER_ORDERS_MS - 10
+
+
+@pytest.mark.parametrize(
+    "raw",
+    [
+        b"halt",
+        HALT.raw[:-1],
+        builders.order_bytes(TRUST, keys=builders.signers(Role.BEAT, 1)),
+        builders.order_bytes(TRUST, domain="other"),
+    ],
+    ids=["text", "cut", "wrong key", "other domain"],
+)
+def test_a_hint_without_a_valid_halt_changes_nothing(waiting: Rig, raw: bytes) -> None:
+    assert waiting.handle(ev.HaltHinted(raw), now(320)) == []
+
+
+def test_a_clear_in_a_hint_opens_no_gate(waiting: Rig) -> None:
+    waiting.handle(ev.HaltHinted(HALT.raw), now(320))
+    waiting.handle(ev.HaltHinted(CLEAR.raw), now(330))
+    assert waiting.gate.closed_reason is Reason.HALT_GLOBAL
+
+
+def test_a_cleared_halt_that_a_hint_repeats_closes_no_gate(waiting: Rig) -> None:
+    waiting.handle(ev.PeerReplied(B, waiting.round, make_reply(orders=[HALT, CLEAR])), now(315))
+    waiting.handle(ev.HaltHinted(HALT.raw), now(320))
+    assert (waiting.gate.orders.seq, waiting.gate.orders.active) == (2, ())
+
+
+def test_a_series_of_halts_does_not_put_off_the_next_round() -> None:
+    """Halts of other services leave this gate open, and its lease has to be renewed."""
+    rig = Rig()
+    rig.run_round(0, beat(FIRST, 1))
+    rig.handle(ev.HaltHinted(HALT.raw), now(100))
+    commands = rig.handle(ev.HaltHinted(builders.order_bytes(TRUST, number=3)), now(130))
+    assert of_type(commands, ev.WakeAfter)[-1] == ev.WakeAfter(AFTER_ORDERS_MS - 30)

@@ -40,7 +40,7 @@ def answer(
     if name in WRITING:
         return _write(peer, name, keys, words[1:])
     if name == "PUBLISH":
-        peer.published(peer.name)
+        peer.announce()
         return 0
     if name == "SCAN":
         cursor, listed = _page(peer.keys(POD), words)

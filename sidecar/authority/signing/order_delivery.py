@@ -1,0 +1,36 @@
+"""Store one order on the peers, and announce it to the sidecars.
+
+The hint for a halt contains the signed halt, so that sidecars close their gates without reading it
+first. This hint is sent only after the peer has stored the halt. Otherwise sidecars could obey a
+halt that no command lists and no authority records.
+"""
+
+import asyncio
+from collections.abc import Sequence
+
+from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing.peer_failures import OK
+from sidecar.core.objects.halt import Order
+from sidecar.core.objects.trust import Trust
+
+# Sidecars of version 0.1.0 accept 4,096 bytes for the content and the name of the channel together.
+HINTED_MAX_BYTES = 3_900
+
+
+async def publish_order(peers: Sequence[PeerLike], trust: Trust, order: Order) -> dict[str, str]:
+    """Write an order to all peers at once. Return peer -> `ok`, or why it is not stored there."""
+    commands = peer_objects.order_commands(trust, order)
+    if order.body.action != "halt" or len(order.raw) > HINTED_MAX_BYTES:
+        return await peer_objects.publish(peers, commands)
+    store, (publish, channel, _) = commands
+
+    async def deliver(peer: PeerLike) -> str:
+        result = (await peer_objects.publish([peer], [store]))[peer.id]
+        if result == OK:
+            # If this fails, sidecars find the halt at their next order check.
+            await peer_objects.publish([peer], [(publish, channel, order.raw)])
+        return result
+
+    results = await asyncio.gather(*map(deliver, peers))
+    return {peer.id: result for peer, result in zip(peers, results, strict=True)}
