@@ -14,6 +14,7 @@
 
 import argparse
 import asyncio
+import gc
 import signal
 import sys
 import time
@@ -107,4 +108,10 @@ def run_main(arguments: Sequence[str]) -> None:
     parser.add_argument("--config", type=Path, required=True, metavar="FILE")
     parser.add_argument("--exit-delay", type=int, default=0, metavar="SECONDS")
     chosen = parser.parse_args(arguments)
+    # Nearly all objects of modules live as long as the process, so looking for garbage among them
+    # would only delay the start.
+    gc.disable()
+    _entry_point(chosen.role)
+    gc.freeze()
+    gc.enable()
     sys.exit(run(chosen.role, chosen.config, chosen.exit_delay))
