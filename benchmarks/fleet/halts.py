@@ -20,7 +20,7 @@ from datetime import datetime
 
 import click
 
-from benchmarks.fleet.deployment import DOMAIN, START_S, Deployment
+from benchmarks.fleet.deployment import DOMAIN, ROOT, START_S, Deployment
 from sidecar import clock, signer
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.order_delivery import publish_order
@@ -33,13 +33,15 @@ from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
 
 USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
-LONG_HISTORY = "halt after many orders"
+LONG_HISTORY, AFTER_CLEAR = "halt after many orders", "halt soon after a clear"
 SERIES = 20  # usual halts for one fleet
 HISTORY_HALTS = 100  # cleared halts in a long history
 OTHER_HALTS = 10  # For this many usual halts, one is sent under each of the other conditions.
 WAIT_MS = 1000  # for the reply of a peer
 POLL_S = 0.06  # Reading the logs must take little CPU time from the sidecars.
-PAUSE_S = (0.05, 0.3)  # before each halt, so that it meets the sidecars in any part of a round
+# From the opening of the last gate to the next halt, which thus meets any part of a round.
+PAUSE_S = (1.0, 1.5)
+SHORT_PAUSE_S = (0.05, 0.3)  # The sidecars are still storing, recording and reporting the clear.
 
 
 class _Gate:
@@ -70,6 +72,7 @@ class _Operator:
         keys = fleet.folder / "trust/keys"
         self._halt_keys = [signer.load(path) for path in keys.glob("halt-*.key")]
         self._resume_keys = [signer.load(path) for path in keys.glob("resume-*.key")]
+        self._is_first_release = fleet.setup.package != ROOT
         self._runner = asyncio.Runner()
         self._peers = [
             Peer(PeerAddress(peer.name, HOST, peer.port, 0, *fleet.accounts.administrator), WAIT_MS)
@@ -86,13 +89,15 @@ class _Operator:
         )
 
     def publish(self, order: Order, *, has_hint: bool = True) -> float:
-        store, _hint = peer_objects.order_commands(self._trust, order)
+        store, empty_hint = peer_objects.order_commands(self._trust, order)
+        if not has_hint:
+            sending = peer_objects.publish(self._peers, [store])
+        elif self._is_first_release:
+            sending = peer_objects.publish(self._peers, [store, empty_hint])
+        else:
+            sending = publish_order(self._peers, self._trust, order)
         sent_s = time.time()
-        self._runner.run(
-            publish_order(self._peers, self._trust, order)
-            if has_hint
-            else peer_objects.publish(self._peers, [store])
-        )
+        self._runner.run(sending)
         return sent_s
 
     def close(self) -> None:
@@ -101,16 +106,16 @@ class _Operator:
         self._runner.close()
 
 
-def usual(fleet: Deployment, count: int) -> list[float]:
-    """Send halts while everything works, and return the time of each in ms."""
+def send(fleet: Deployment, count: int, condition: str = USUAL) -> list[float]:
+    """Send halts while all peers work, and return the time of each in ms."""
     with contextlib.closing(_Operator(fleet)) as operator:
-        return _series(fleet, operator, USUAL, count)
+        return _series(fleet, operator, condition, count)
 
 
 def under_bad_conditions(fleet: Deployment, count: int) -> dict[str, list[float]]:
     """Send `count` halts under each condition, and return their times in ms."""
     with contextlib.closing(_Operator(fleet)) as operator:
-        times_ms = {NO_HINTS: _series(fleet, operator, NO_HINTS, count)}
+        times_ms = {one: _series(fleet, operator, one, count) for one in (AFTER_CLEAR, NO_HINTS)}
         with processes.paused(fleet.peers[-1]):
             times_ms[SILENT_PEER] = _series(fleet, operator, SILENT_PEER, count)
         stored = fleet.peers[0].client.hlen(redis_keys.halts_key(DOMAIN))
@@ -145,7 +150,7 @@ def _series(fleet: Deployment, operator: _Operator, condition: str, count: int) 
 def _halt(fleet: Deployment, operator: _Operator, gates: Sequence[_Gate], condition: str) -> float:
     halt = operator.sign()
     _wait_for(gates, "running")
-    time.sleep(random.uniform(*PAUSE_S))
+    time.sleep(random.uniform(*(SHORT_PAUSE_S if condition == AFTER_CLEAR else PAUSE_S)))
     # The authority would send a hint of its own, and its next beat would name the halt.
     with processes.paused(*([fleet.authority] if condition == NO_HINTS else [])):
         sent_s = operator.publish(halt, has_hint=condition != NO_HINTS)

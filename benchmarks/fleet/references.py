@@ -1,4 +1,4 @@
-"""Idle processes to compare a sidecar with: sidecars of the first release, and Envoy."""
+"""Processes to compare a sidecar with: sidecars of the first release, and Envoy."""
 
 import contextlib
 import subprocess
@@ -9,11 +9,11 @@ from pathlib import Path
 import click
 
 from benchmarks.contestants import Envoy
-from benchmarks.fleet import followers
+from benchmarks.fleet import followers, halts
 from benchmarks.fleet.deployment import ROOT, Setup, deployed
 
 FIRST = "3ee06c2"
-FIRST_RELEASE, ENVOY = "first release", "Envoy"
+FIRST_RELEASE, THIS_RELEASE, ENVOY = "first release", "this release", "Envoy"
 SIDECARS = 3
 
 
@@ -42,6 +42,21 @@ def running(figures: dict[str, float]) -> Iterator[dict[str, list[int]]]:
             envoy.start()
             pids[ENVOY] = list(envoy.pids.values())
         yield pids
+
+
+def compare_halts(count: int) -> dict[str, float]:
+    """Send halts to a few sidecars of each release; 50 of the first one would fill two cores."""
+    times_ms = {}
+    with tempfile.TemporaryDirectory(prefix="epochgate-first-") as folder:
+        if not _unpack(Path(folder)):
+            return {}
+        first = Setup(is_shared=True, package=Path(folder))
+        for name, setup in ((FIRST_RELEASE, first), (THIS_RELEASE, Setup())):
+            with deployed(setup) as fleet:
+                followers.grow(fleet, SIDECARS)
+                for condition in (halts.USUAL, halts.NO_HINTS):
+                    times_ms[f"{name}: {condition}"] = halts.send(fleet, count, condition)
+    return halts.percentiles(times_ms)
 
 
 def _unpack(folder: Path) -> bool:

@@ -28,7 +28,7 @@ FAULTS = (
     "wrongly named or unnamed instances",
 )  # fmt: skip
 # Expected seconds, for the estimate of the remaining time.
-_FLEET_S, _SIDECAR_S, _HALT_S, _RECORDING_S, _POD_S, _BEYOND_S = 4, 0.3, 0.7, 6, 0.0006, 25
+_FLEET_S, _SIDECAR_S, _HALT_S, _RECORDING_S, _POD_S, _BEYOND_S = 4, 0.3, 2, 6, 0.0006, 25
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,6 +57,7 @@ class Run:
         self.figures: dict[str, float] = {}
         self.failures: list[str] = []
         self._replay_s = plan.seconds * 0.4  # All pods of a replay behave alike, so less is enough.
+        self._compared_halts = math.ceil(plan.halts / 4)
         self._progress = Progress(self._planned_s())
 
     def measure(self) -> None:
@@ -97,6 +98,9 @@ class Run:
                 times_ms[halts.USUAL] += self._halts(fleet, len(times_ms[halts.USUAL]))[halts.USUAL]
         if plan.halts:
             self.figures |= {"halt: sidecars": size, **halts.percentiles(times_ms)}
+        if plan.compare and (count := self._compared_halts):
+            self._progress.step("halts of both releases", 2 * _FLEET_S + 4 * count * _HALT_S)
+            self.figures |= references.compare_halts(count)
         if too_large:
             self._idle_at_half_pace(too_large)
 
@@ -137,8 +141,8 @@ class Run:
         if not count:
             return {halts.USUAL: []}
         others = 0 if sent else math.ceil(self._plan.halts / halts.OTHER_HALTS)
-        self._progress.step("halts", (count + 3 * others) * _HALT_S)
-        times_ms = {halts.USUAL: halts.usual(fleet, count)}
+        self._progress.step("halts", (count + 4 * others) * _HALT_S)
+        times_ms = {halts.USUAL: halts.send(fleet, count)}
         return times_ms | (halts.under_bad_conditions(fleet, others) if others else {})
 
     def _together(self) -> None:
@@ -185,7 +189,8 @@ class Run:
 
     def _planned_s(self) -> float:
         plan = self._plan
-        real_s = _FLEET_S * (1 + plan.compare) + plan.halts * 1.3 * _HALT_S
+        real_s = _FLEET_S * (1 + plan.compare) + plan.halts * 1.4 * _HALT_S
+        real_s += plan.compare * 4 * self._compared_halts * _HALT_S
         halted = min(HALTED, max(plan.followers, default=0))
         real_s += max(0, plan.halts - 1) // halts.SERIES * (_FLEET_S + halted * _SIDECAR_S)
         real_s += max(plan.followers, default=0) * _SIDECAR_S + len(plan.followers) * plan.seconds

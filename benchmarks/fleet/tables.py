@@ -3,8 +3,15 @@
 from collections.abc import Mapping, Sequence
 
 from benchmarks import tables
-from benchmarks.fleet.halts import HISTORY_HALTS, LONG_HISTORY, NO_HINTS, SILENT_PEER, USUAL
-from benchmarks.fleet.references import ENVOY, FIRST_RELEASE
+from benchmarks.fleet.halts import (
+    AFTER_CLEAR,
+    HISTORY_HALTS,
+    LONG_HISTORY,
+    NO_HINTS,
+    SILENT_PEER,
+    USUAL,
+)
+from benchmarks.fleet.references import ENVOY, FIRST_RELEASE, SIDECARS, THIS_RELEASE
 from benchmarks.fleet.run import LONG
 from benchmarks.tables import Document
 from sidecar.core.issuer.fleet import INSTANCES_MAX
@@ -32,6 +39,7 @@ _REPLAYED = tuple(
 _HALTS = (("number of halts", "number"), ("p50, ms", "p50, ms"), ("p99, ms", "p99, ms"))
 _CONDITIONS = {
     USUAL: "all peers work",
+    AFTER_CLEAR: "soon after a clear",
     NO_HINTS: "no hints arrive",
     SILENT_PEER: "one peer does not answer",
     LONG_HISTORY: f"after {HISTORY_HALTS} cleared halts",
@@ -66,7 +74,17 @@ def real(document: Document) -> str:
 def halts(document: Document) -> str:
     """Return the time until the last gate has closed."""
     (figures,) = document["rounds"]
-    return _table(f"{figures.get('halt: sidecars', 0):.0f} sidecars", _CONDITIONS, _HALTS, figures)
+    size = figures.get("halt: sidecars", 0)
+    parts = [_table(f"{size:.0f} sidecars", _CONDITIONS, _HALTS, figures)]
+    compared = {
+        f"{release}: {condition}": f"{_CONDITIONS[condition]}, {release}"
+        for condition in (USUAL, NO_HINTS)
+        for release in (FIRST_RELEASE, THIS_RELEASE)
+        if f"{release}: {condition}: number" in figures
+    }
+    if compared:
+        parts.append(_table(f"{SIDECARS} sidecars", compared, _HALTS, figures))
+    return "\n\n".join(parts)
 
 
 def replayed(document: Document) -> str:

@@ -84,7 +84,7 @@ def test_every_part_of_the_fleet_benchmark_measures_a_small_fleet(
         assert idle["sidecar: payload, KB per s"] > 0
         assert idle["sidecar: CPU, ms per s"] > 0
         assert faults(found) + faults(replayed) + faults(idle) == []
-        times_ms = {halts.USUAL: halts.usual(fleet, 1), **halts.under_bad_conditions(fleet, 1)}
+        times_ms = {halts.USUAL: halts.send(fleet, 1), **halts.under_bad_conditions(fleet, 1)}
         assert all(value > 0 for value in halts.percentiles(times_ms).values())
 
 
