@@ -159,8 +159,9 @@ class FleetReader:
             return False
         if not member.life.entry:
             return now.wall - member.report.body.sent_at >= NONCE_LIFETIME_MS
-        written_at = self.written_at.get(member.key_id, now.boot)
-        return now.boot - written_at >= KEEP_MIN_MS * NS_PER_MS
+        # Not `now`: reading a large fleet takes so long that all its pods would seem silent.
+        read_at = max(member.seen_at, member.life.read_at)
+        return read_at - self.written_at.get(member.key_id, read_at) >= KEEP_MIN_MS * NS_PER_MS
 
     async def fetch(self, now: Now, quorum: int | None = None, *, only_known: bool = False) -> None:
         """Get the reports, and verify nothing yet.

@@ -45,9 +45,12 @@ async def peers(valkey):
         yield [peer]
 
 
+def later(now, ms):
+    return now._replace(boot=now.boot + ms * 1_000_000)
+
+
 async def states(live, later_ms=0):
-    now = clock.now()
-    now = now._replace(boot=now.boot + later_ms * 1_000_000)
+    now = later(clock.now(), later_ms)
     found = live.update(await live.reader.read(now), now, live.reader.written_at)
     return {one.member.key_id: one for one in found}
 
@@ -76,6 +79,29 @@ async def test_the_lifetime_of_its_entry_shows_that_a_pod_has_ended(valkey, peer
     assert (await states(live, 1500))[killed.report.key_id].is_gone
 
 
+async def test_a_slow_read_of_a_large_fleet_takes_no_pod_for_ended(valkey, peers, monkeypatch):
+    """Signing commands would otherwise say that an epoch affects no instance."""
+    alive, killed = Pod(valkey), Pod(valkey, 2)
+    killed.write(ago_ms=11_000)
+    verify, real_now = fleet.FleetReader.verify, clock.now
+
+    def verify_for_15_s(reader, now):
+        monkeypatch.setattr(clock, "now", lambda: later(real_now(), 15_000))
+        return verify(reader, now)
+
+    monkeypatch.setattr(fleet.FleetReader, "verify", verify_for_15_s)
+    members = await reports.read_instances(peers, builders.make_trust(), clock.now().wall)
+    assert [one.key_id for one in members] == [alive.report.key_id]
+
+
+async def test_a_pod_has_ended_when_a_later_read_finds_the_same_entry(valkey, peers):
+    Pod(valkey).write(ago_ms=6000)
+    reader = fleet.FleetReader(peers, "test")
+    for now, has_ended in ((clock.now(), False), (later(clock.now(), 5000), True)):
+        (member,) = await reader.read(now)
+        assert reader.has_ended(member, now) is has_ended
+
+
 @pytest.mark.parametrize(("ago_ms", "state"), [(2000, "running"), (9000, "silent")])
 async def test_a_pod_with_rare_rounds_is_judged_by_its_last_write(valkey, peers, ago_ms, state):
     Pod(valkey, counters={"silent-after-ms": 8000}, lease_ms_left=20_000).write(ago_ms)
@@ -99,9 +125,9 @@ async def test_the_console_waits_for_the_second_entry_of_a_pod(valkey, peers):
 async def test_check_counts_a_pod_with_new_entries_as_running(valkey, peers, monkeypatch):
     pod, read = Pod(valkey), fleet.FleetReader.read
 
-    async def write_and_read(reader, now):
+    async def write_and_read(reader, now, **options):
         pod.write()
-        return await read(reader, now)
+        return await read(reader, now, **options)
 
     monkeypatch.setattr(fleet.FleetReader, "read", write_and_read)
     seen = await observation.observe(peers, builders.make_trust())
