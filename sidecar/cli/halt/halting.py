@@ -36,6 +36,7 @@ from sidecar.sync.redis_client import Peer
 
 LOOK_UP_S = 1.0  # for the first answer; until a peer answers, none could store the halt either
 OTHERS_S = 0.2  # for the other answers, after one that does not confirm the halt
+SLOW_CHECKS_S = 1.0  # then the user learns that the halt is stored; a large fleet takes much longer
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +127,24 @@ async def _ask(peer: Peer, pinned: Trust, keys: Sequence[Signer], route: str | N
 
 async def _publish(peers: Sequence[Peer], trust: Trust, order: Order) -> _Outcome:
     results = await delivery.deliver(peers, trust, order)
-    peers, now = peer_objects.answering(peers, results), clock.now().wall
+    note = asyncio.get_running_loop().call_later(SLOW_CHECKS_S, _print_stored, order, results)
+    try:
+        return await _check(peer_objects.answering(peers, results), trust, results)
+    finally:
+        note.cancel()
+
+
+def _print_stored(order: Order, results: dict[str, str]) -> None:
+    if stored := [peer for peer, result in results.items() if result == peer_objects.OK]:
+        console.print_text(
+            f"The halt {order.body.halt_id} is stored on {', '.join(stored)}. Reading the fleet to "
+            "show what it stops; Ctrl-C does not undo the halt.",
+            err=True,
+        )
+
+
+async def _check(peers: Sequence[Peer], trust: Trust, results: dict[str, str]) -> _Outcome:
+    now = clock.now().wall
     with suppress(CeremonyError):  # two documents contradict each other
         trust = await peer_objects.find_newest_trust(peers, trust, now)
     names = await known_names.read_names(peers, trust, now)

@@ -1,5 +1,6 @@
 """A halt does not wait for silent peers, and uses the trust document in force."""
 
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -79,3 +80,12 @@ def test_halt_and_clear_name_the_instances_and_print_how_to_undo_them(operator):
     assert operator.in_force() == []
     operator.paste(cleared.stderr)
     assert operator.in_force() == ["chat"]
+
+
+def test_the_user_learns_that_a_halt_is_stored_before_a_large_fleet_is_read(operator, monkeypatch):
+    operator.issue()
+    monkeypatch.setattr("sidecar.cli.halt.halting.SLOW_CHECKS_S", 60)
+    assert "Reading the fleet" not in operator.halt().stderr
+    monkeypatch.setattr("sidecar.cli.halt.halting.SLOW_CHECKS_S", 0)
+    first, *_ = operator.halt().stderr.splitlines()
+    assert re.match(r"The halt [0-9a-f]{32} is stored on \S+, \S+, \S+ Reading the fleet", first)
