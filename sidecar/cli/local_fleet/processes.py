@@ -10,7 +10,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from importlib.util import find_spec
 from pathlib import Path
 from typing import BinaryIO
@@ -151,15 +151,17 @@ def paused(*processes: Process) -> Iterator[None]:
 
 
 def free_ports(count: int) -> list[int]:
-    """Return different loopback ports that nothing listens on now."""
-    probes = [socket.socket() for _ in range(count)]
-    try:
+    """Return different loopback ports that nothing listens on now.
+
+    Each has a closed connection in the state TIME_WAIT. So for a minute, Linux does not give it to
+    a process that asks for any port, but a server with SO_REUSEADDR can listen on it.
+    """
+    with ExitStack() as stack:
+        probes = [stack.enter_context(socket.create_server((HOST, 0))) for _ in range(count)]
         for probe in probes:
-            probe.bind((HOST, 0))
+            with socket.create_connection(probe.getsockname()):
+                probe.accept()[0].close()  # the side that closes first keeps the state
         return [probe.getsockname()[1] for probe in probes]
-    finally:
-        for probe in probes:
-            probe.close()
 
 
 def bind_error(address: Address) -> str | None:

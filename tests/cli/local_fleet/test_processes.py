@@ -3,6 +3,7 @@
 import contextlib
 import os
 import signal
+import socket
 import sys
 from pathlib import Path
 
@@ -80,6 +81,12 @@ def test_ports_are_free_and_different() -> None:
     ports = processes.free_ports(5)
     assert len(set(ports)) == 5
     assert not any(processes.listens(port) for port in ports)
+
+
+def test_a_free_port_is_not_given_out_again_but_a_server_can_use_it():
+    ports = [port for _ in range(600) for port in processes.free_ports(1)]
+    assert len(set(ports)) == len(ports)
+    socket.create_server((processes.HOST, ports[0])).close()
 
 
 def test_a_line_that_is_still_being_written_is_no_fact(tmp_path):
