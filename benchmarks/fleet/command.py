@@ -48,9 +48,9 @@ def fleet(
 ) -> None:
     """Measure what a waiting gate costs, in fleets of up to 20,000 instances.
 
-    Without options, all parts run, which takes eight minutes and 8 GiB of memory, or longer if the
-    machine is too slow for the largest fleets at the default intervals. The exit status is 1 if a
-    gate closed, an instance was not covered, or a peer refused something.
+    Without options, all parts run, which takes a quarter of an hour and 8 GiB of memory, or longer
+    if the machine is too slow for the largest fleets at the default intervals. The exit status is 1
+    if a gate closed, an instance was not covered, or a peer refused something.
     """
     plan = _plan(**chosen)
     setup = Setup(has_tls=tls, freshness=freshness, is_shared=shared_account)

@@ -69,6 +69,7 @@ def test_every_part_of_the_fleet_benchmark_measures_a_small_fleet(
 ) -> None:
     monkeypatch.setattr(recording, "STEADY_ROUNDS", 2)
     monkeypatch.setattr(halts, "PAUSE_S", (0, 0))
+    monkeypatch.setattr(halts, "SHORT_PAUSE_S", (0, 0))
     monkeypatch.setattr(halts, "HISTORY_HALTS", 5)
     with deployed() as fleet, replaying(fleet) as replay:
         found = together.measure(fleet, replay, 10)
