@@ -116,6 +116,7 @@ def test_runs_of_values_keep_the_limits_and_messages_between_them_are_collected(
     [
         (MESSAGE.replace(b"$4", b"$536870912"), PeerFault.OVERSIZE),
         (MESSAGE.replace(b"$4", b"$3"), PeerFault.PROTOCOL),
+        (MESSAGE[:-2] + b"xx", PeerFault.PROTOCOL),
         (b">3\r\n" + b"x" * 2000, PeerFault.PROTOCOL),
         (b">0\r\n" * 6, PeerFault.PROTOCOL),
         (b">3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n", PeerFault.PROTOCOL),
