@@ -98,7 +98,7 @@ def _decisions(snapshots: dict[int, Snapshot], others: dict[str, Snapshot]) -> d
     now = clock.now()
     chat = request.head()
     for count, snapshot in snapshots.items():
-        steps[f"permit, {count} rules"] = _checked(Permit, snapshot, chat, now)
+        steps[f"permit, {count} rule{'s' * (count > 1)}"] = _checked(Permit, snapshot, chat, now)
     for name, snapshot in others.items():
         steps[name] = _checked(Permit, snapshot, chat, now)
     shown = snapshots[SHOWN_RULES]

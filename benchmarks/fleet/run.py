@@ -102,14 +102,14 @@ class Run:
             self._progress.step("halts of both releases", 2 * _FLEET_S + 4 * count * _HALT_S)
             self.figures |= references.compare_halts(count)
         if too_large:
-            self._idle_at_half_pace(too_large)
+            self._idle_at_slower_pace(too_large)
 
     def _idle(self, fleet: Deployment, others: Mapping[str, Sequence[int]]) -> Sequence[int]:
         """Measure each size, and return those that the machine cannot run at the default pace."""
         plan, first, groups = self._plan, {}, []
         for size in plan.followers:
             each_ms = self.figures[f"{groups[-1]}: {PER_POD[0]}"] if groups else 0
-            if size * each_ms > BUSY_MAX * 1000 * len(os.sched_getaffinity(0)):
+            if size * each_ms > _budget_ms():
                 break
             planned_s = (size - len(fleet.sidecars)) * _SIDECAR_S + plan.seconds
             self._progress.step(f"{size} sidecars", planned_s)
@@ -127,13 +127,15 @@ class Run:
             self.figures[f"idle sidecar: {name}"] = highest
         return too_large
 
-    def _idle_at_half_pace(self, sizes: Sequence[int]) -> None:
-        """Measure fleets with doubled intervals. Their figures count for no target."""
-        with deployed(replace(self._setup, slowdown=2)) as fleet:
+    def _idle_at_slower_pace(self, sizes: Sequence[int]) -> None:
+        """Measure fleets with longer intervals. Their figures count for no target."""
+        needed = max(sizes) * self.figures[f"idle sidecar: {PER_POD[0]}"] / _budget_ms()
+        slowdown = next((one for one in SLOWDOWNS[1:] if one >= needed), SLOWDOWNS[-1])
+        with deployed(replace(self._setup, slowdown=slowdown)) as fleet:
             for size in sizes:
-                self._progress.step(f"{size} sidecars at half the pace", size * _SIDECAR_S)
+                self._progress.step(f"{size} sidecars at a slower pace", size * _SIDECAR_S)
                 figures = followers.idle(fleet, size, self._plan.seconds, {})
-                self._add(f"{size} sidecars", {**figures, "slowdown": 2})
+                self._add(f"{size} sidecars", {**figures, "slowdown": slowdown})
 
     def _halts(self, fleet: Deployment, sent: int) -> dict[str, list[float]]:
         """Send the next series of usual halts; after the first one, also all other halts."""
@@ -201,6 +203,11 @@ class Run:
             + bool(plan.replayed or plan.beyond_limit) * replay_s
             + plan.beyond_limit * _BEYOND_S
         )
+
+
+def _budget_ms() -> float:
+    """Return the CPU time per second that all idle sidecars together may need."""
+    return BUSY_MAX * 1000 * len(os.sched_getaffinity(0))
 
 
 def faults(figures: Mapping[str, float]) -> list[str]:

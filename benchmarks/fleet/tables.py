@@ -51,9 +51,9 @@ def real(document: Document) -> str:
     (figures,) = document["rounds"]
     rows = {f"{size} sidecars": f"{size:,}" for size in document["options"]["followers"]}
     rows |= {
-        prefix: f"{label}, with doubled intervals"
+        prefix: f"{label}, with {factor} times the intervals"
         for prefix, label in rows.items()
-        if f"{prefix}: slowdown" in figures
+        if (factor := figures.get(f"{prefix}: slowdown"))
     }
     parts = [tables.source(document), _table("sidecars", rows, _REAL, figures)]
     if seconds := figures.get(f"{LONG}: time, s"):
