@@ -20,11 +20,13 @@ from sidecar.cli.demo.fleet import TIMING, DemoFleet, clear, halt
 from sidecar.cli.local_fleet.processes import paused
 from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS, Now
+from sidecar.core.peers import redis_keys
 
 RECOVER_S = 5.0
 LOAD_S = 1.0
 LOAD_CLIENTS = 16
-FORGE_S = 2.0
+FORGE_S, FORGE_TRIES = 2.0, 3
+REFUSALS = frozenset(("EG601", "EG802"))  # of a forged beat and of an old one
 TOKENS = 12
 OK, FORBIDDEN, UNAVAILABLE = 200, 403, 503
 
@@ -130,12 +132,16 @@ class Claims:
 
     async def forging_peer(self) -> tuple[str, str]:
         """Overwrite the beat of one peer, in turn with a forged one and with an old one."""
-        before = await self._peer_results("p3")
+        before, counts = await self._peer_results("p3"), Counter[str]()
         async with self._client.probing() as answers:
-            await self._forge_beats()
-        counts = await self._peer_results("p3") - before
+            # It is a matter of chance which of the two beats a round of the sidecar meets.
+            for _ in range(FORGE_TRIES):
+                await self._forge_beats()
+                counts = await self._peer_results("p3") - before
+                if counts.keys() >= REFUSALS:
+                    break
         refused = {code: count for code, count in counts.items() if code.startswith("EG")}
-        expect({"EG601", "EG802"} <= refused.keys(), f"refused beats by reason: {refused}")
+        expect(refused.keys() >= REFUSALS, f"refused beats by reason: {refused}")
         denied = [answer for answer in answers if answer.status != OK]
         expect(not denied, f"{len(denied)} of {len(answers)} requests were denied")
         reasons = ", ".join(f"{code} x{count}" for code, count in sorted(refused.items()))
@@ -229,6 +235,9 @@ class Claims:
             for key, raw in self._old_beats.items():
                 value = _change_signature(raw) if is_forged else raw
                 await asyncio.to_thread(peer.put, key, value)
+                # While the short form of the real beat is there, the sidecar reads only that.
+                short_key = redis_keys.short_beat_key(self._fleet.domain, key.rpartition(":")[2])
+                await asyncio.to_thread(peer.delete, short_key)
             is_forged = not is_forged
             await asyncio.sleep(0.02)
 
