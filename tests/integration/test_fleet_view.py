@@ -207,7 +207,7 @@ async def test_a_changed_model(world: World) -> None:
 async def test_a_changed_configuration(world: World) -> None:
     await world.open()
     integrity.demand(world, config_sha256=((await integrity.measured(world))["config_sha256"],))
-    await until_report(world, lambda body: body.epoch.seq == 2)
+    await until_report(world, lambda body: body.epoch and body.epoch.seq == 2)
     file = world.sidecar.folder / "sidecar.yaml"
     file.write_text(file.read_text().replace("poll: 50ms", "poll: 51ms"))
     await expect_shown(world, "EG402", "contained", "integrity")
@@ -220,7 +220,7 @@ async def test_code_that_changes_or_cannot_be_read(world: World, package: Path, 
     module.write_text(module.read_text() + integrity.HANGS)
     await world.open()
     integrity.demand(world, code_sha256=((await integrity.measured(world))["code_sha256"],))
-    await until_report(world, lambda body: body.epoch.seq == 2)
+    await until_report(world, lambda body: body.epoch and body.epoch.seq == 2)
     away = package.parent / "server-is-away"
     if code == "EG401":
         module.write_text(module.read_text() + "\n")
