@@ -33,6 +33,7 @@ defaults
   timeout connect 5s
   timeout client 5s
   timeout server 5s
+  timeout check 5s  # otherwise one reply that takes longer than `inter` marks the gate as down
 frontend clients
   bind {front}
   default_backend gate
