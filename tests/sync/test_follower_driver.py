@@ -3,7 +3,6 @@
 import asyncio
 import os
 import threading
-from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from typing import Any
 
@@ -11,157 +10,24 @@ import msgspec
 import pytest
 
 from sidecar import clock
-from sidecar.core import canonical
-from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.follower.events import (
     LocalStatus,
     Measured,
-    Notification,
-    PeerReplied,
-    ReadPeer,
-    RoundEnded,
-    WriteCommand,
 )
 from sidecar.core.follower.follower import Follower, FollowerConfig
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.instant import Now, WallMs
 from sidecar.core.lease.lease import LeaseTerms
-from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import report
 from sidecar.core.objects.epoch import NO_DEMANDS, Telemetry
 from sidecar.core.peers import high_water_marks, redis_keys
-from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.reason import Reason
-from sidecar.sync import follower_driver
 from sidecar.sync.follower_driver import FollowerDriver
 from tests import builders, covering
+from tests.sync import driver_rig
+from tests.sync.driver_rig import PEERS, Rig
 
-PEERS = (PeerId("a"), PeerId("b"), PeerId("c"))
-
-
-class Shelf:
-    """The stored values that three peers serve."""
-
-    def __init__(self) -> None:
-        now = clock.now().wall
-        self.trust = builders.trust_document.parse(
-            builders.trust_bytes(issued_at=now - 1, expires=now + builders.DAY_MS), now
-        )
-        self.vouch()
-
-    def vouch(self, **changes: Any) -> None:
-        now = clock.now().wall
-        raw = builders.epoch_bytes(
-            self.trust,
-            issued_at=now,
-            not_before=now - 1,
-            not_after=now + builders.DAY_MS,
-            **changes,
-        )
-        epoch = builders.open_epoch(raw, self.trust, now)
-        domain = self.trust.domain
-        issuer = builders.signer(builders.Role.BEAT, 1).key_id
-        self.values = {
-            redis_keys.epoch_key(domain, epoch.sha256): raw,
-            redis_keys.beat_key(domain, issuer): builders.beat_bytes(
-                self.trust, epoch, issued_at=now
-            ),
-        }
-        for blob in (builders.POLICY, builders.ROUTES):
-            self.values[redis_keys.blob_key(domain, canonical.digest(blob))] = blob
-
-
-class Peer:
-    """A peer in memory that can be made to fail."""
-
-    def __init__(self, shelf: Shelf) -> None:
-        self.shelf = shelf
-        self.fails = False
-        self.reads = 0
-        self.takes = True
-        self.written: list[WriteCommand] = []
-
-    def send(self, want: ReadPeer, tag: bytes, on_result: Callable[[Any], None]) -> None:
-        try:
-            asyncio.get_running_loop().call_soon(on_result, self.reply(want))
-        except PeerError as error:
-            on_result(error)
-
-    def reply(self, want: ReadPeer) -> PeerReplied:
-        self.reads += 1
-        if self.fails:
-            raise PeerError(PeerFault.TIMEOUT, "silent")
-        self.written += want.writes
-        kept = self.shelf.values
-        found = {
-            key: (raw,)
-            for key in (*want.strings, *want.hashes)
-            if (raw := kept.get(key)) is not None
-        }
-        values = {**dict.fromkeys((*want.strings, *want.hashes), ()), **found}
-        return PeerReplied(want.peer, want.round, values, self.takes or not want.writes)
-
-    def listen(self, channel: str, on_hint: Callable[[bytes], None]) -> None:
-        self.hint = lambda content=b"": on_hint(content)
-
-
-class Saver:
-    """Keeps marks in memory, or fails."""
-
-    def __init__(self) -> None:
-        self.saved: list[bytes] = []
-        self.fails = False
-        self.slow: threading.Event | None = None  # the next save waits for this event
-
-    def save(self, body: bytes) -> None:
-        slow, self.slow = self.slow, None
-        if slow is not None:
-            slow.wait()
-        if self.fails:
-            raise OSError("disk full")
-        self.saved.append(body)
-
-
-class Rig:
-    """A driver and the snapshots that it has published."""
-
-    def __init__(self, poll_ms: int = 20) -> None:
-        self.shelf = Shelf()
-        self.peers = {peer: Peer(self.shelf) for peer in PEERS}
-        self.saver = Saver()
-        self.snapshot = CLOSED
-        self.saved_at_publish = 0
-        self.told: asyncio.Queue[Notification] = asyncio.Queue()
-        config = FollowerConfig("chat", "here", PEERS, 2, LeaseTerms(4000, 500, 2000), poll_ms)
-        self.driver = FollowerDriver(
-            Follower(self.shelf.trust, config, None), self.peers, self.saver,
-            clock=clock.now, publish=self.publish, notify=self.told.put_nowait,
-            random_bytes=os.urandom,
-            channel="push",
-        )  # fmt: skip
-
-    def publish(self, snapshot: Snapshot) -> None:
-        if snapshot.lease is not None and self.snapshot.lease is None:
-            self.saved_at_publish = len(self.saver.saved)
-        self.snapshot = snapshot
-
-    async def rounds(self, count: int) -> list[RoundEnded]:
-        ended: list[RoundEnded] = []
-        async with asyncio.timeout(10):
-            while len(ended) < count:
-                event = await self.told.get()
-                if isinstance(event, RoundEnded):
-                    ended.append(event)
-        return ended
-
-
-@pytest.fixture
-async def rig() -> AsyncIterator[Rig]:
-    rig = Rig()
-    task = asyncio.get_running_loop().create_task(rig.driver.run())
-    yield rig
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
+rig = driver_rig.rig
 
 
 async def test_a_lease_is_published_after_its_marks_are_saved(rig: Rig) -> None:
@@ -210,23 +76,6 @@ async def test_a_failed_peer_is_reported_and_the_others_are_enough(rig: Rig) -> 
     last = (await rig.rounds(4))[-1]
     assert last.results == {"a": "ok", "b": "ok", "c": "timeout"}
     assert rig.snapshot.lease is not None
-
-
-async def test_many_hints_never_start_overlapping_rounds(rig: Rig) -> None:
-    await rig.rounds(2)  # the second one finds no new beat, so no order checks follow it
-    before = rig.peers[PEERS[0]].reads
-    ended = await rig.rounds(3)
-    assert rig.peers[PEERS[0]].reads - before <= 2 * len(ended)
-
-
-async def test_a_hint_starts_the_next_round_early() -> None:
-    rig = Rig(poll_ms=3_600_000)
-    task = asyncio.get_running_loop().create_task(rig.driver.run())
-    await rig.rounds(1)
-    rig.peers[PEERS[1]].hint()
-    await rig.rounds(1)
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
 
 
 async def test_events_from_this_process_reach_the_follower_between_two_rounds() -> None:
@@ -282,66 +131,6 @@ async def test_a_bug_in_any_callback_ends_the_loop(place: str) -> None:
     with pytest.raises(AssertionError, match="a bug"):
         async with asyncio.timeout(10):
             await rig.driver.run()
-
-
-async def test_the_first_hint_is_read_at_once_and_those_of_other_peers_later(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """All peers announce a halt. Reading it three times would delay the gates of other pods."""
-    rig = Rig(poll_ms=3_600_000)
-    task = asyncio.get_running_loop().create_task(rig.driver.run())
-    monkeypatch.setattr(follower_driver, "CLOSED_GAP_S", 3600)  # an open gate must not wait for it
-    async with asyncio.timeout(10):
-        while rig.snapshot.lease is None:
-            await asyncio.sleep(0)
-    hints: list[PeerId | None] = []
-    rig.driver.feed = lambda event: hints.append(event.peer) if "Hint" in repr(event) else None
-    for peer in (*PEERS, *PEERS):
-        rig.peers[peer].hint()
-    assert hints == ["a"]
-    async with asyncio.timeout(10):
-        while len(hints) == 1:
-            await asyncio.sleep(0)
-    assert hints == ["a", "b", "c", "a"]
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
-
-
-@pytest.fixture
-async def resting(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Rig]:
-    """Return a driver that has a lease and starts no further read by itself."""
-    monkeypatch.setattr(follower_driver, "HINT_GAP_S", 3600)
-    rig = Rig(poll_ms=3_600_000)
-    task = asyncio.get_running_loop().create_task(rig.driver.run())
-    await rig.rounds(1)
-    async with asyncio.timeout(10):
-        while rig.snapshot.lease is None:
-            await asyncio.sleep(0)
-    for peer in rig.peers.values():
-        peer.reads = 0
-    yield rig
-    task.cancel()
-    await asyncio.gather(task, return_exceptions=True)
-
-
-async def test_a_halt_in_the_hints_of_all_peers_closes_the_gate_without_a_read(
-    resting: Rig,
-) -> None:
-    raw = builders.order_bytes(resting.shelf.trust, issued_at=clock.now().wall)
-    for peer in resting.peers.values():
-        peer.hint(raw)
-        assert [hold.reason for hold in resting.snapshot.holds] == [Reason.HALT_GLOBAL]
-    assert [peer.reads for peer in resting.peers.values()] == [0, 0, 0]
-
-
-async def test_forged_hints_delay_only_the_halts_of_their_own_peer(resting: Rig) -> None:
-    raw = builders.order_bytes(resting.shelf.trust, issued_at=clock.now().wall)
-    hostile, honest, _ = resting.peers.values()
-    hostile.hint(b"forged")
-    hostile.hint(raw)
-    assert (resting.snapshot.holds, hostile.reads) == ((), 1)
-    honest.hint(raw)
-    assert resting.snapshot.orders.stops_everything
 
 
 def reporting(rig: Rig, poll_ms: int = 20, **changes: Any) -> None:
