@@ -6,7 +6,7 @@ halt that no command lists and no authority records.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
@@ -18,18 +18,25 @@ from sidecar.core.objects.trust import Trust
 HINTED_MAX_BYTES = 3_900
 
 
-async def publish_order(peers: Sequence[PeerLike], trust: Trust, order: Order) -> dict[str, str]:
-    """Write an order to all peers at once. Return peer -> `ok`, or why it is not stored there."""
-    commands = peer_objects.order_commands(trust, order)
-    if order.body.action != "halt" or len(order.raw) > HINTED_MAX_BYTES:
-        return await peer_objects.publish(peers, commands)
-    store, (publish, channel, _) = commands
+async def publish_order(
+    peers: Sequence[PeerLike],
+    trust: Trust,
+    order: Order,
+    on_stored: Callable[[str], None] = lambda _: None,
+) -> dict[str, str]:
+    """Write an order to all peers at once. Return peer -> `ok`, or why it is not stored there.
+
+    `on_stored` takes the ID of each peer that has the order, without waiting for the others.
+    """
+    store, (publish, channel, _) = commands = peer_objects.order_commands(trust, order)
+    is_in_hint = order.body.action == "halt" and len(order.raw) <= HINTED_MAX_BYTES
 
     async def deliver(peer: PeerLike) -> str:
-        result = (await peer_objects.publish([peer], [store]))[peer.id]
+        result = (await peer_objects.publish([peer], [store] if is_in_hint else commands))[peer.id]
         if result == OK:
-            # If this fails, sidecars find the halt at their next order check.
-            await peer_objects.publish([peer], [(publish, channel, order.raw)])
+            if is_in_hint:  # If this fails, sidecars find the halt at their next order check.
+                await peer_objects.publish([peer], [(publish, channel, order.raw)])
+            on_stored(peer.id)
         return result
 
     results = await asyncio.gather(*map(deliver, peers))

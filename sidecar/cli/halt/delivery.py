@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 
 from sidecar.authority.signing.order_delivery import publish_order
-from sidecar.authority.signing.peer_failures import OK, advise
+from sidecar.authority.signing.peer_failures import advise
 from sidecar.cli.options.peer_options import show_acks
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
@@ -33,12 +33,6 @@ async def deliver(peers: Sequence[Peer], trust: Trust, order: Order) -> dict[str
     """Write an order to all peers at once. Return peer -> `ok`, or why the write failed."""
     stored: list[str] = []
 
-    async def write(peer: Peer) -> str:
-        result = (await publish_order([peer], trust, order))[peer.id]
-        if result == OK:
-            stored.append(peer.id)
-        return result
-
     def print_progress() -> None:
         if stored:
             console.print_text(
@@ -48,9 +42,9 @@ async def deliver(peers: Sequence[Peer], trust: Trust, order: Order) -> dict[str
             )
 
     timer = asyncio.get_running_loop().call_later(SLOW_S, print_progress)
-    results = await asyncio.gather(*map(write, peers))
+    results = await publish_order(peers, trust, order, stored.append)
     timer.cancel()
-    return {peer.id: result for peer, result in zip(peers, results, strict=True)}
+    return results
 
 
 def print_delivery(
