@@ -90,10 +90,10 @@ INCIDENTS = (
             ),
             Step(
                 "Set the clock of this machine with NTP, for example with `chronyc makestep`. The "
-                "sidecar needs no restart. If its clock was ahead, it can deny requests with "
-                "`EG105` for a moment. If the clock of the authority was ahead as well, and the "
-                "sidecar's reports reach no authority, the sidecar can go on finding all beats too "
-                "old (`EG103`); restart it then."
+                "sidecar usually needs no restart. If its clock was ahead, it can deny requests "
+                "with `EG105` for a moment. If it then still finds all beats too old (`EG103`), "
+                "restart it. That can happen if the authority's clock was ahead too, and no "
+                "authority gets the sidecar's reports."
             ),
             Step("Confirm that the clocks agree.", "epochgate check --only clocks"),
         ),
