@@ -56,6 +56,10 @@ async def test_a_required_sink_that_is_down_denies_until_it_caught_up(
     world: World, opa: Receiver
 ) -> None:
     await world.open()
+    # A connection that arrives while the receiver stops would stay open without an answer.
+    async with asyncio.timeout(10):
+        while not opa.bodies:
+            await asyncio.sleep(0.005)
     await opa.stop()
     await world.until(503, "EG703")
     state = await world.state()
