@@ -362,6 +362,11 @@ class SimulatedSidecar(Machine):
             case Exempt():
                 raise AssertionError("the target is not exempt")
 
+    @property
+    def keeps_a_wrong_time(self) -> bool:
+        """Whether it finds all beats too old because an earlier one was dated ahead."""
+        return checkers.keeps_a_wrong_time(self._look())
+
     def check_recovered(self) -> None:
         """Check that the sidecar has recovered after the calm period."""
         checkers.l1_recovered(self._look())

@@ -95,6 +95,8 @@ def check_publish(look: Look) -> None:
         look.seen.fetched.clear()
         look.seen.used.add(lease.beat.sha256)
         look.seen.served.add(lease.epoch_sha256)
+        if look.truth.beats[lease.beat.sha256].dated_ns > look.true_ns:
+            look.seen.misdated = lease.beat
     look.seen.lease = lease
     look.seen.holds = look.snapshot.holds
     epoch = look.snapshot.epoch
@@ -373,10 +375,25 @@ def _cannot_read_all(look: Look) -> bool:
     )
 
 
+def keeps_a_wrong_time(look: Look) -> bool:
+    """Return whether a sidecar finds all beats too old because an earlier one was dated ahead.
+
+    It took a lease from such a beat, and no later beat had an earlier date. Unless an authority
+    reads its reports, it can't tell new beats from old ones that a peer has withheld.
+    """
+    lease = look.snapshot.lease
+    is_closed = lease is None or not lease.is_live(look.now)
+    return (
+        is_closed and look.seen.misdated is not None and Reason.BEAT_STALE in look.snapshot.faults
+    )
+
+
 def l1_recovered(look: Look) -> None:
     """L1: long after the last fault, each sidecar without a hold has a live lease.
 
     Excused are halts in force, contradictions that no clear names, and orders that cannot be read.
+    A sidecar without reports that `keeps_a_wrong_time` is restarted first, as the runbook
+    `wrong-clock` says, and has to recover then.
     """
     holds = look.snapshot.holds
     if holds:

@@ -91,6 +91,14 @@ class Promise:
                 issuers.discard(authority.number)
         return len(issuers) >= self._scenario.beat_threshold and self._has_a_place(sidecar)
 
+    def gets_proofs(self, sidecar: Machine) -> bool:
+        """Return whether accounts and versions let any authority read the reports of a sidecar."""
+        return self._scenario.reports and any(
+            self.rollout.delivers(sidecar, authority, peer)
+            for authority in self._authorities
+            for peer in self._network.peers
+        )
+
     def is_heard(self, sidecar: Machine, authority: Machine, for_ns: int) -> bool:
         """Return whether an authority could read a sidecar's reports on a quorum for some time."""
         peers = self._shared_peers(sidecar, authority, for_ns)

@@ -223,9 +223,23 @@ class Stage:
         world.run(faults_ns)
         self._calm_down()
         world.run(end_ns)
+        self._restart_after_wrong_clocks()
         for sidecar in self.sidecars:
             if self.promise.can_be_served(sidecar):
                 sidecar.check_recovered()
+
+    def _restart_after_wrong_clocks(self) -> None:
+        """Restart the sidecars for which the runbook `wrong-clock` advises it, and wait again."""
+        misled = [
+            sidecar
+            for sidecar in self.sidecars
+            if sidecar.keeps_a_wrong_time and not self.promise.gets_proofs(sidecar)
+        ]
+        for sidecar in misled:
+            self._world.say("people", f"restart {sidecar.name}, which finds all beats too old")
+            sidecar.crash()
+        if misled:
+            self._world.run(self._world.now_ns + self._scenario.calm_ms * NS_PER_MS)
 
     def _clocks(self) -> NodeClocks:
         rng, scenario = self._world.rng, self._scenario

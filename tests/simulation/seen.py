@@ -65,6 +65,8 @@ class Seen:
         in_force: Digests of the epoch and the orders of the latest snapshot, and since when.
         ticked: Both clocks at the last tick.
         stepped_ns: True time of the last tick that found the clocks apart, -1 for never.
+        misdated: The latest beat with a date in the future that gave this process a lease. None if
+            there is none, or if a newer beat has shown by its date that the clock was corrected.
     """
 
     process: tuple[str, int] = ("", 0)
@@ -96,6 +98,7 @@ class Seen:
     in_force: tuple[tuple[str, str], int] = (("", ""), 0)
     ticked: Now | None = None
     stepped_ns: int = -1
+    misdated: Beat | None = None
 
     def restarted(
         self, stored: high_water_marks.Marks | None, process: tuple[str, int], trust: Trust
@@ -107,7 +110,7 @@ class Seen:
         self.rounds.clear()
         self.sent.clear()
         self.lease, self.holds, self.ticked, self.stepped_ns = None, (), None, -1
-        self.heard, self.conflicts = {}, []
+        self.heard, self.conflicts, self.misdated = {}, [], None
         self._order(NO_HALTS)
         self.ahead, self.fetched, self.proved = {}, set(), {}
         self.forget(-1)
@@ -130,6 +133,8 @@ class Seen:
         self.version = after.version
         self.forget(true_ns)
         keys = after.keys[Role.BEAT]
+        if keys != before.keys[Role.BEAT]:
+            self.misdated = None
         self.ahead = {seq: beat for seq, beat in self.ahead.items() if beat.issuer in keys}
         if before.keys[Role.EPOCH] != after.keys[Role.EPOCH]:
             self.ahead = {}
@@ -239,6 +244,8 @@ class Seen:
         if signed.beat.body.trust.sha256 != doc.sha256:
             return
         served.add(signed.named)
+        if self.misdated is not None and _corrects(signed.beat, self.misdated, doc):
+            self.misdated = None
         floor = doc.body.floors.epoch
         known = self.ahead.get(signed.named[0])
         newer = known is None or known.body.issued_at < signed.beat.body.issued_at
@@ -257,6 +264,12 @@ class Seen:
             return now.boot < made.now.boot + left_ns and now.wall < made.now.wall + ttl_ms
         dated, skew_ms = shown.body.issued_at, scenario.skew_ms
         return dated - skew_ms <= now.wall < dated + ttl_ms - skew_ms
+
+
+def _corrects(beat: Beat, misdated: Beat, doc: Trust) -> bool:
+    """Return whether a beat is newer than one of the same issuer and has a clearly earlier date."""
+    is_earlier = beat.body.issued_at + 2 * doc.body.limits.skew_max_ms < misdated.body.issued_at
+    return beat.issuer == misdated.issuer and beat.seq > misdated.seq and is_earlier
 
 
 def _pair(*envelopes: str) -> frozenset[bytes]:

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from sidecar.core import envelope
+from sidecar.core.follower.beat_clock import BeatClock
 from sidecar.core.follower.events import ReadPeer
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease import lease
@@ -208,6 +209,41 @@ def test_gates_open_again_after_a_time_server_was_wrong(crash_every_ms: int) -> 
                    "crash_every_ms": crash_every_ms, "calm_ms": 5000}  # fmt: skip
         outcome = run(seed, **{**CALM, **options})
         assert outcome.violation is None, command.report(outcome)
+
+
+RESTARTED = "which finds all beats too old"
+WRONG_TIME = {"lied_every_ms": 1500, "authority_stops": True, "calm_ms": 3000}
+
+
+def test_the_seed_with_clocks_corrected_during_an_outage_of_the_authority_passes() -> None:
+    outcome = run(1531725033)
+    assert outcome.violation is None, command.report(outcome)
+
+
+def test_a_sidecar_without_reports_recovers_from_wrong_clocks_by_a_restart() -> None:
+    for seed in range(CAUGHT_WITHIN):
+        outcome = run(seed, (told := []).append, **{**CALM, **WRONG_TIME, "reports": False})
+        assert outcome.violation is None, command.report(outcome)
+        if any(RESTARTED in line for line in told):
+            return
+    pytest.fail("no sidecar had to be restarted")
+
+
+@pytest.mark.parametrize(
+    ("text", "options"),
+    [("reported is not None and", {"reports": True}),
+     ("beat.body.issued_at + 2 * terms.skew_ms < least", {"reports": False})],
+    ids=["by its reports", "by an earlier date"],
+)  # fmt: skip
+def test_a_sidecar_that_could_notice_the_corrected_clock_gets_no_restart(
+    text: str, options: dict[str, Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change = (BeatClock.discard_wrong_clock, text, f"False and {text}")
+    Planted("wrong_time_kept", "A corrected clock is not noticed.", [change], "L1").plant(
+        monkeypatch
+    )
+    runs = (run(seed, **{**CALM, **WRONG_TIME, **options}) for seed in range(CAUGHT_WITHIN))
+    assert any(outcome.invariant == "L1" for outcome in runs)
 
 
 def test_small_steps_back_of_a_clock_extend_no_lease() -> None:
