@@ -28,6 +28,9 @@ from pathlib import Path
 
 # A full disk, a quota or a limit on the file size: these errors may be temporary.
 NO_SPACE = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
+# The process or the system has no descriptor left. Nothing is wrong with the disk.
+NO_DESCRIPTOR = frozenset({errno.EMFILE, errno.ENFILE})
+PASSING = NO_SPACE | NO_DESCRIPTOR
 
 MARGIN_BYTES = 16 * 1024  # extra space of a spare, because the next file may be longer
 _KEEP_SIZE = 1  # FALLOC_FL_KEEP_SIZE, linux/falloc.h

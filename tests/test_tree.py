@@ -7,6 +7,7 @@ tested on a planted fault before it is trusted with the tree.
 
 import ast
 import re
+import tomllib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -164,6 +165,15 @@ def built_permits(source: Source) -> Iterator[str]:
                 pass
 
 
+def awaits_in_finally(source: Source) -> Iterator[str]:
+    """See `audit/write/last_step.py` for what mypyc does with them."""
+    for node in ast.walk(source.tree):
+        for statement in node.finalbody if isinstance(node, ast.Try | ast.TryStar) else ():
+            for inner in ast.walk(statement):
+                if isinstance(inner, ast.Await | ast.AsyncWith | ast.AsyncFor):
+                    yield f"{source.path}:{inner.lineno}: awaits inside finally"
+
+
 def mirror(path: Path) -> Path:
     """Return the test file of a source file: core/lease/test_quorum.py for quorum.py."""
     inside = path.relative_to("sidecar")
@@ -183,6 +193,7 @@ MIRRORED = [source.path for source in SOURCES if not source.path.name.startswith
         (banned_names, "class HTTPBackendPool: ..."),
         (banned_names, "def f(block_ms): ..."),
         (banned_names, "self.heartbeat = 1"),
+        (awaits_in_finally, "async def f():\n try: ...\n finally:\n  if x: await g()"),
         (built_permits, "Permit(rule)"),
         (built_permits, "gate.Permit(rule)"),
         (built_permits, "from sidecar.core.decision.gate import Permit as P"),
@@ -211,6 +222,14 @@ def test_only_the_gate_builds_a_permit() -> None:
     """The upstream demands a Permit; hence nothing reaches it that `decide` has not seen."""
     others = [source for source in SOURCES if source.path != Path("sidecar/core/decision/gate.py")]
     assert [fault for source in others for fault in built_permits(source)] == []
+
+
+def test_no_compiled_module_awaits_inside_finally() -> None:
+    build = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]
+    names = build["targets"]["wheel"]["hooks"]["mypyc"]["include"]
+    compiled = [source for source in SOURCES if str(source.path) in names]
+    assert len(compiled) == len(names)
+    assert [fault for source in compiled for fault in awaits_in_finally(source)] == []
 
 
 def test_every_module_is_named_after_what_is_in_it() -> None:

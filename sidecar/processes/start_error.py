@@ -1,18 +1,21 @@
-"""The error of a process that cannot start, and the wait for room on a full disk."""
+"""The error of a process that cannot start, and the wait for disk space or descriptors."""
 
 import errno
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from pathlib import Path
 from typing import TypeVar
 
-from sidecar import escape
+from sidecar import atomic_file, escape
 
 T = TypeVar("T")
 
 RETRY_S = 0.5
 REPEAT_TRIES = 120  # the message is repeated once a minute
+_AWAITED = {errno.ENOSPC: "there is room", errno.EDQUOT: "there is room"} | dict.fromkeys(
+    atomic_file.NO_DESCRIPTOR, "files can be opened"
+)
 
 
 class StartError(Exception):
@@ -24,8 +27,13 @@ def system_message(error: OSError) -> str:
     return error.strerror or str(error)
 
 
+def wait_for_descriptors(place: Path, use: Callable[[], T]) -> T:
+    """Do as `wait_for_room` does, but raise the error of a full disk."""
+    return _repeat(place, use, atomic_file.NO_DESCRIPTOR)
+
+
 def wait_for_room(place: Path, create: Callable[[], T]) -> T:
-    """Create something that the start needs, and try again for as long as the disk is full.
+    """Open or create something that the start needs, and wait for space or descriptors for it.
 
     This blocks the process, which serves nothing yet. If the process ended instead, a supervisor
     might start it again only minutes after there is room.
@@ -33,15 +41,20 @@ def wait_for_room(place: Path, create: Callable[[], T]) -> T:
     Raises:
         OSError: any other error.
     """
+    return _repeat(place, create, _AWAITED)
+
+
+def _repeat(place: Path, attempt: Callable[[], T], passing: Container[int]) -> T:
     tries = 0
     while True:
         try:
-            return create()
+            return attempt()
         except OSError as error:
-            if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            if error.errno is None or error.errno not in passing:
                 raise
             if tries % REPEAT_TRIES == 0:
-                text = f"{place}: {system_message(error)}; the start continues when there is room"
+                awaited = _AWAITED[error.errno]
+                text = f"{place}: {system_message(error)}; the start continues when {awaited}"
                 sys.stderr.write(escape.terminal_line(f"error: {text}") + "\n")
         tries += 1
         time.sleep(RETRY_S)

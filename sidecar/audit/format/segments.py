@@ -128,8 +128,10 @@ def create(folder: Path, number: int) -> int:
     descriptor = os.open(folder / name(number), flags, FILE_MODE)
     try:
         atomic_file.sync_folder(folder)
-    except OSError:
+    except OSError as error:
         os.close(descriptor)
+        if error.errno in atomic_file.NO_DESCRIPTOR:
+            (folder / name(number)).unlink()  # it would be in the way of the next attempt
         raise
     return descriptor
 

@@ -235,7 +235,8 @@ class Journal:
                 self._open_later()
             segments.reserve(self._segment, self._offset + len(self._deferred))
         except OSError as error:
-            self._write_error = _typed_error(error, self.folder)
+            if error.errno not in atomic_file.NO_DESCRIPTOR:
+                self._write_error = _typed_error(error, self.folder)
             return False
         self._write_error, self._flushes_before_retry = None, 0
         with contextlib.suppress(OSError):  # then `_write_error` is set again

@@ -11,7 +11,8 @@ behind. Every `checkpoint_period_ms`, a flush also writes a checkpoint.
   the event loop runs, not on the speed of the disk. More than `BACKLOG_MAX` records hold the gate.
 * A passing hold ends when the disk has caught up (EG703), or has room again (EG702). Any other
   error places a latched hold (EG702): nothing is retried, and the last checkpoint stays valid.
-* If the disk has room for records but not for a checkpoint, the next flush tries again.
+* If the disk has room for records but not for a checkpoint, the next flush tries again. So it
+  does if no descriptor is left for a checkpoint or a segment. Records need no new descriptor.
 * The state of the tree is kept for the start of each segment, so that the log can be pruned before
   it.
 * Each checkpoint extends the previous one, because this process verified the log up to the previous
@@ -20,8 +21,8 @@ behind. Every `checkpoint_period_ms`, a flush also writes a checkpoint.
 
 import asyncio
 import contextlib
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass, field, replace
 
 from sidecar import atomic_file as durable
 from sidecar.audit.format import checkpoints
@@ -30,6 +31,7 @@ from sidecar.audit.write.disk_usage import Space
 from sidecar.audit.write.flush import Flush
 from sidecar.audit.write.holds import DISK_BEHIND, DISK_FULL, UNWRITABLE
 from sidecar.audit.write.journal import Journal
+from sidecar.audit.write.last_step import run_with_last_step
 from sidecar.clock import Clock
 from sidecar.config import sections
 from sidecar.core.decision.snapshot import Hold
@@ -88,10 +90,9 @@ class Gauges:
 class _PendingFlush:
     """A flush that is running in a thread, and the checkpoint that it writes."""
 
-    flush: Flush
     checkpoint: Checkpoint | None
     started: Now
-    result: "asyncio.Future[tuple[int | None, int, bool]]"  # as returned by `_run_flush`
+    result: "asyncio.Future[tuple[Flush, int | None, int, bool]]"  # as returned by `_run_flush`
 
 
 class Sequencer:
@@ -189,22 +190,22 @@ class Sequencer:
         self._work_arrived.set()
         self._flush_wanted.set()
 
-    async def run(self) -> None:
+    def run(self) -> Coroutine[object, object, None]:
         """Work until stopped or cancelled, then write the last checkpoint.
 
         After an error it waits for `stop`, so that the process stays up and goes on denying.
         """
-        try:
-            while self._journal.failed is None and not self._stopping.is_set():
-                self._check_backlog()
-                await self._extend_tree(len(self._journal.unsequenced))
-                self._drive_flush(self._clock())
-                await self._wait_for_work()
-            if self._journal.failed is not None:
-                self._place_hold(UNWRITABLE)
-                await self._stopping.wait()
-        finally:
-            await self._write_last_checkpoint()
+        return run_with_last_step(self._work, self._write_last_checkpoint)
+
+    async def _work(self) -> None:
+        while self._journal.failed is None and not self._stopping.is_set():
+            self._check_backlog()
+            await self._extend_tree(len(self._journal.unsequenced))
+            self._drive_flush(self._clock())
+            await self._wait_for_work()
+        if self._journal.failed is not None:
+            self._place_hold(UNWRITABLE)
+            await self._stopping.wait()
 
     async def _wait_for_work(self) -> None:
         self._work_arrived.clear()
@@ -297,19 +298,26 @@ class Sequencer:
         loop = asyncio.get_running_loop()
         result = loop.run_in_executor(None, self._run_flush, flush, checkpoint)
         result.add_done_callback(self._on_flush_done)
-        self._pending_flush = _PendingFlush(flush, checkpoint, now, result)
+        self._pending_flush = _PendingFlush(checkpoint, now, result)
 
     def _run_flush(
         self, flush: Flush, checkpoint: Checkpoint | None
-    ) -> tuple[int | None, int, bool]:
+    ) -> tuple[Flush, int | None, int, bool]:
         """Make the records durable, then write the checkpoint. Runs in a thread.
 
         Returns:
-            The descriptor of the next segment if one was prepared, the duration of the flush in
-            microseconds, and whether there was room for the checkpoint.
+            The flush as far as it was done, the descriptor of the next segment if one was prepared,
+            the duration in microseconds, and whether the checkpoint could be written.
         """
         started_ns = self._clock().boot
-        next_segment = flush.run()
+        try:
+            next_segment = flush.run()
+        except OSError as error:
+            if error.errno not in durable.NO_DESCRIPTOR:
+                raise
+            # Only the last step opens a file, so the records are durable. The current segment grows
+            # until a later flush has prepared the next one.
+            flush, next_segment = replace(flush, next_number=None), None
         took_us = (self._clock().boot - started_ns) // NS_PER_US
         try:
             if checkpoint is not None:
@@ -317,16 +325,16 @@ class Sequencer:
                     flush.folder, checkpoints.sign_checkpoint(checkpoint, self._signer)
                 )
         except OSError as error:
-            if error.errno not in durable.NO_SPACE:
+            if error.errno not in durable.PASSING:
                 raise
-            return next_segment, took_us, False  # the previous checkpoint stays in place
-        return next_segment, took_us, True
+            return flush, next_segment, took_us, False  # the previous checkpoint stays valid
+        return flush, next_segment, took_us, True
 
     def _finish_flush(self, pending: _PendingFlush, now: Now) -> None:
         self._pending_flush = None
         try:
-            next_segment, took_us, is_signed = pending.result.result()
-            self._journal.finish_flush(pending.flush, next_segment)
+            flush, next_segment, took_us, is_signed = pending.result.result()
+            self._journal.finish_flush(flush, next_segment)
         except OSError as error:
             self._journal.fail(error)
             self._place_hold(UNWRITABLE)

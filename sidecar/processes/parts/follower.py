@@ -26,6 +26,7 @@ from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.processes.parts.cosignatures import CosignatureCollector
 from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
+from sidecar.processes.start_error import wait_for_descriptors
 from sidecar.processes.trust_file import TrustFileWatch
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import FileSigner
@@ -100,7 +101,7 @@ def open_driver(
     store = MarksStore(config.state_dir)
     reason = Reason.STATE_CORRUPT
     try:
-        raw = store.load()
+        raw = wait_for_descriptors(store.path, store.load)
         marks = None if raw is None else high_water_marks.decode(raw, trust.domain)
         trust_in_force = _trust_in_force(marks, trust)
         if isinstance(trust_in_force, ProtocolError):

@@ -5,7 +5,7 @@ import errno
 import os
 import threading
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import AbstractContextManager, asynccontextmanager
 from pathlib import Path
 
 import pytest
@@ -24,7 +24,7 @@ from sidecar.core.decision.snapshot import HoldKind
 from sidecar.core.instant import Now
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.reason import Reason
-from tests import builders, mounted
+from tests import builders, descriptors, mounted
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD, KEY, ORIGIN, SIGNER
 from tests.builders import now
@@ -379,6 +379,43 @@ async def test_a_checkpoint_that_finds_no_room_is_written_later(
     async with running(sequence):
         await until(lambda: sequence.gauges.checkpoint_size == 1)
     assert not gate.snapshot.holds
+
+
+@pytest.mark.parametrize("shortage", [descriptors.none_left, descriptors.one_left])
+async def test_a_log_without_descriptors_catches_up_when_they_are_back(
+    folder: Path, gate: Gate, shortage: Callable[[], AbstractContextManager[None]]
+) -> None:
+    """With one descriptor, a new segment can be created, but its folder cannot be synced."""
+    journal = journals.open_journal(folder, segment_bytes=1500)
+    recorder = journals.make_recorder(journal, gate)
+    made = Sequencer(
+        journal, SIGNER, ORIGIN, sections.Audit(folder, sync_period_ms=1, checkpoint_period_ms=1),
+        clock=clocks.now, place_hold=gate.place_hold, lift_hold=gate.lift_hold,
+    )  # fmt: skip
+    await asyncio.to_thread(int)  # the first thread imports modules
+    async with running(made):
+        with shortage():
+            append(recorder, 10)
+            await until(lambda: journal.durable == 10 or journal.failed is not None)
+        assert (journal.failed, journal.lacks_segment_space) == (None, False)
+        while journal.segment_number < 2:
+            append(recorder, 1)
+            await until(lambda: made.gauges.checkpoint_size == journal.seq)
+    assert not gate.snapshot.holds
+    journal.close()
+    assert verifier.verify(folder, KEY).verified
+
+
+async def test_a_cancelled_sequencer_does_not_cancel_the_next_one(sequence: Sequencer) -> None:
+    """Only the compiled build can fail this."""
+    task = asyncio.create_task(sequence.run())
+    await asyncio.sleep(0)
+    task.cancel()
+    await asyncio.wait([task])
+    sequence.stop()
+    second = asyncio.create_task(sequence.run())
+    await asyncio.wait([second])
+    assert (task.cancelled(), second.cancelled()) == (True, False)
 
 
 async def test_a_checkpoint_never_precedes_its_records(
