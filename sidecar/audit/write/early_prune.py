@@ -6,17 +6,21 @@ There are two causes:
   needs a budget, a retention other than 0, and a sink that copies the log. Only as many segments
   are removed as are needed to get below `TARGET_PERCENT` with room for one more segment, so the
   warning at 80 % means that pruning cannot keep up.
-* `command`: `epochgate audit prune` has asked for it, with an empty file in the state folder.
+* `command`: `epochgate audit prune` has asked for it, with a file in the state folder.
   Its name contains the digest of the last record to remove, so it fits only one place in one log.
-  An empty file can be created on a full disk. Whoever can write to the state folder has the
-  instance key too, so the file gives nobody a new way to remove evidence.
+  It names the archive, or is empty if the disk is full. Whoever can write to the state folder has
+  the instance key too, so the file gives nobody a new way to remove evidence.
 """
 
+import os
 from collections.abc import Sequence
 from itertools import pairwise
 from pathlib import Path
 from typing import Literal
 
+import msgspec
+
+from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.format.log_start import SegmentBoundary
 from sidecar.audit.sinks import cursor, refusals
@@ -27,6 +31,11 @@ from sidecar.core.canonical import Json
 
 TARGET_PERCENT = 75
 REQUEST_PREFIX = "prune-"
+# Fields of a `prune` record that say where copies of the removed records are.
+ARCHIVES_FIELD = "archives"  # folders; an empty list if the command was told to make no copy
+CONFIRMED_FIELD = "confirmed_by_sinks"  # for each sink, the index of the first record it lacks
+REFUSED_FIELD = "refused_by_sinks"
+ARCHIVES_MAX = 4
 
 Cause = Literal["retention", "budget", "command"]
 
@@ -34,6 +43,20 @@ Cause = Literal["retention", "budget", "command"]
 def request_path(state_dir: Path, last_sha256: str) -> Path:
     """Return the file that asks to remove a record with this digest, and all records before it."""
     return state_dir / f"{REQUEST_PREFIX}{last_sha256}"
+
+
+def write_request(path: Path, archive: Path | None) -> None:
+    """Create the file of a request, which says where the records were copied to.
+
+    Raises:
+        OSError: the file cannot be created.
+    """
+    folders = [] if archive is None else [os.fsencode(archive.absolute()).decode(errors="replace")]
+    try:
+        atomic_file.replace(path, msgspec.json.encode(folders))
+    except OSError:
+        path.with_suffix(".new").unlink(missing_ok=True)
+        path.touch(0o600)  # an empty file needs no space
 
 
 def is_automatic(settings: sections.Audit) -> bool:
@@ -98,6 +121,31 @@ class EarlyPruning:
         needed = self._needed_records(boundaries) if is_automatic(self._settings) else 0
         return needed and min(needed, self._confirmed_records()), "budget"
 
+    def describe_copies(self, boundaries: Sequence[SegmentBoundary]) -> dict[str, Json]:
+        """Return the fields of the `prune` record for the records between these boundaries."""
+        first, end = boundaries[0].size, boundaries[-1].size
+        confirmed: dict[str, Json] = {
+            sink.name: min(self._confirmed_by(sink), end)
+            for sink in self._settings.sinks
+            if sink.copies_log
+        }
+        fields: dict[str, Json] = {CONFIRMED_FIELD: confirmed}
+        if refused := self.refused_records(first, end - 1):
+            fields[REFUSED_FIELD] = refused
+        named = [folders for one in boundaries[1:] if (folders := self._archives(one)) is not None]
+        if named:
+            distinct = sorted({folder for folders in named for folder in folders})
+            fields[ARCHIVES_FIELD] = [*distinct[:ARCHIVES_MAX]]
+        return fields
+
+    def _archives(self, boundary: SegmentBoundary) -> list[str] | None:
+        """Return the archives that the request for a boundary names; None if that is unknown."""
+        try:
+            raw = request_path(self._state_dir, boundary.prev).read_bytes()
+            return msgspec.json.decode(raw, type=list[str])
+        except (OSError, msgspec.DecodeError):
+            return None
+
     def refused_records(self, first: int, last: int) -> dict[str, Json]:
         """Return for each sink that rejected some of these records which ones they are."""
         folder = self._state_dir / cursor.FOLDER
@@ -127,12 +175,10 @@ class EarlyPruning:
     def _confirmed_records(self) -> int:
         """Return how many records every required sink, and at least one copy, has confirmed."""
         sinks = self._settings.sinks
-        counts = {
-            sink.name: cursor.confirmed_records(
-                cursor.cursor_path(self._state_dir / cursor.FOLDER, sink.name, self._origin),
-                self._origin, self._settings.dir,
-            )
-            for sink in sinks
-        }  # fmt: skip
+        counts = {sink.name: self._confirmed_by(sink) for sink in sinks}
         copied = max(counts[sink.name] for sink in sinks if sink.copies_log)
         return min([copied, *(counts[sink.name] for sink in sinks if sink.required)])
+
+    def _confirmed_by(self, sink: sections.Sink) -> int:
+        path = cursor.cursor_path(self._state_dir / cursor.FOLDER, sink.name, self._origin)
+        return cursor.confirmed_records(path, self._origin, self._settings.dir)

@@ -11,10 +11,10 @@ journal starts later.
 After a crash before step 2, nothing has changed. After step 2, old segments that still exist are
 ignored, and the next start deletes them.
 
-Only whole segments under a durable checkpoint are removed. A segment is removed for its age if its
-last record is older than the retention; the last two segments then always stay. The age is
-calculated from the time in a beat that the authority signed, not from the local wall clock, because
-a wrong clock must not destroy evidence. Without a lease, nothing is pruned for its age.
+Only whole segments under a durable checkpoint are removed. A segment is removed for its age if it
+is older than the retention; the last two segments then always stay. `segment_ages.py` calculates
+the age from the signed beats and from the local wall clock, because one wrong clock must not
+destroy evidence. Without a lease, nothing is pruned for its age.
 `early_prune.py` decides when younger segments are removed; only the current one then always stays.
 
 Before a segment is deleted, its content is compared with the `prune` record. If they differ, or an
@@ -22,8 +22,8 @@ error occurs, pruning stops for good and the error is reported.
 """
 
 import asyncio
-import errno
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple, TypeVar
@@ -33,6 +33,7 @@ from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart, SegmentBoundary
 from sidecar.audit.subjects import recorded_keys
 from sidecar.audit.write.early_prune import Cause, EarlyPruning
+from sidecar.audit.write.segment_ages import SegmentAges, Times, newest_record_ms
 from sidecar.core import canonical
 from sidecar.core.canonical import Json
 from sidecar.core.log import record
@@ -42,7 +43,6 @@ from sidecar.core.reason import ProtocolError, Reason
 T = TypeVar("T")
 
 KEPT_SEGMENTS = 2  # the current one and the previous one
-_PASSING = atomic_file.NO_SPACE | {errno.EMFILE, errno.ENFILE}  # no room, or no descriptor left
 
 
 class _Plan(NamedTuple):
@@ -54,7 +54,11 @@ class _Plan(NamedTuple):
 
 
 def find_boundary(
-    folder: Path, boundaries: Sequence[SegmentBoundary], signed_size: int, before_ms: int
+    folder: Path,
+    boundaries: Sequence[SegmentBoundary],
+    signed_size: int,
+    before_ms: int,
+    written_ms: Callable[[int], int] | None = None,
 ) -> SegmentBoundary | None:
     """Return the segment boundary up to which a journal may be pruned, or None.
 
@@ -63,15 +67,18 @@ def find_boundary(
         boundaries: The start of each existing segment, in order.
         signed_size: Number of records under a durable checkpoint.
         before_ms: Records from before this time may be removed; ms since 1970.
+        written_ms: Returns when the segment with a number was last written. By default, this is
+            the latest time in its records.
 
     Raises:
         ProtocolError: a segment does not contain the expected records.
         OSError: a segment cannot be read.
     """
-    newest = None
+    newest, written_ms = None, written_ms or partial(newest_record_ms, folder)
     for oldest, boundary in pairwise(boundaries[: len(boundaries) - KEPT_SEGMENTS + 1]):
-        if boundary.size > signed_size or _last_record(folder, oldest, boundary).ts >= before_ms:
+        if boundary.size > signed_size or written_ms(oldest.segment) >= before_ms:
             break
+        _last_record(folder, oldest, boundary)  # a damaged segment must stay
         newest = boundary
     return newest
 
@@ -122,6 +129,7 @@ class Pruner:
         signed_size: Returns the number of records that may be removed: those under a durable
             checkpoint that no witness and no required sink still needs.
         signed_time_ms: Returns a recent time that the authority signed, ms since 1970, or None.
+        wall_lead_ms: Returns by how much the local wall clock is ahead of that time.
         write_record: Appends a `prune` record; returns its index, or None on failure.
         on_result: Called with the new start after pruning, or with the error that ended it.
         boot: Boot ID of this process, whose `write_record` adds the ID of its own digest key.
@@ -143,6 +151,7 @@ class Pruner:
         signed_time_ms: Callable[[], int | None],
         write_record: Callable[[Mapping[str, Json]], int | None],
         on_result: Callable[[LogStart | Exception], None],
+        wall_lead_ms: Callable[[], int] = lambda: 0,
         boot: str = "",
         early: EarlyPruning | None = None,
     ) -> None:
@@ -153,6 +162,8 @@ class Pruner:
         self._retention_ms = retention_ms
         self._signed_size = signed_size
         self._signed_time_ms = signed_time_ms
+        self._wall_lead_ms = wall_lead_ms
+        self._ages = SegmentAges(folder, boundaries[-1].segment if boundaries else 0, retention_ms)
         self._write_record = write_record
         self._on_result = on_result
         self._early = early
@@ -174,7 +185,7 @@ class Pruner:
         try:
             await self._run_step()
         except (ProtocolError, OSError) as error:
-            if isinstance(error, OSError) and error.errno in _PASSING:
+            if isinstance(error, OSError) and error.errno in atomic_file.PASSING:
                 return  # the next call tries again
             self._has_failed = True
             self._on_result(error)
@@ -202,16 +213,16 @@ class Pruner:
 
     async def _announce(self) -> None:
         boundaries = tuple(self._boundaries)
-        plan = await self._plan_early(boundaries) or await self._plan_by_age(boundaries)
+        now = await self._date_segments(boundaries) if self._retention_ms else None
+        plan = await self._plan_early(boundaries) or await self._plan_by_age(boundaries, now)
         if plan is None or plan.boundary.size <= self.log_start.pruned:
             return
         detail = log_start.describe_prune(plan.boundary, boundaries[0].segment, plan.before_ms)
         if earlier := await _in_thread(lambda: self._earlier_keys(boundaries, plan.boundary)):
             detail[recorded_keys.EARLIER_KEYS_FIELD] = earlier
         if (early := self._early) is not None:
-            first, last = boundaries[0].size, plan.boundary.size - 1
-            if refused := await _in_thread(lambda: early.refused_records(first, last)):
-                detail["refused_by_sinks"] = refused
+            removed = boundaries[: boundaries.index(plan.boundary) + 1]
+            detail |= await _in_thread(lambda: early.describe_copies(removed))
         index = self._write_record({**detail, "cause": plan.cause})
         if index is not None:
             self._announced_start, self.cause = LogStart(plan.boundary, index), plan.cause
@@ -226,13 +237,27 @@ class Pruner:
             return {}
         return recorded_keys.find_before_pruning(self._folder, removed, boot)
 
-    async def _plan_by_age(self, boundaries: Sequence[SegmentBoundary]) -> _Plan | None:
-        now_ms = self._signed_time_ms()
-        if not self._retention_ms or now_ms is None or len(boundaries) <= KEPT_SEGMENTS:
+    async def _date_segments(self, boundaries: Sequence[SegmentBoundary]) -> Times | None:
+        """Give new full segments their date. Return the present time, or None without a lease."""
+        beat_ms = self._signed_time_ms()
+        now = None if beat_ms is None else Times(beat_ms, beat_ms + self._wall_lead_ms())
+        await _in_thread(
+            lambda: self._ages.update([one.segment for one in boundaries[:-1]], beat_ms)
+        )
+        return now
+
+    async def _plan_by_age(
+        self, boundaries: Sequence[SegmentBoundary], now: Times | None
+    ) -> _Plan | None:
+        if now is None or len(boundaries) <= KEPT_SEGMENTS:
             return None
-        before_ms, signed_size = now_ms - self._retention_ms, self._signed_size()
+        before_ms, signed_size = now.wall_ms - self._retention_ms, self._signed_size()
+
+        def written_ms(segment: int) -> int:
+            return now.wall_ms - self._ages.age_ms(segment, now)
+
         boundary = await _in_thread(
-            lambda: find_boundary(self._folder, boundaries, signed_size, before_ms)
+            lambda: find_boundary(self._folder, boundaries, signed_size, before_ms, written_ms)
         )
         return None if boundary is None else _Plan(boundary, before_ms, "retention")
 

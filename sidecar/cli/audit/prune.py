@@ -156,7 +156,7 @@ def _request_pruning(log: _Log, state_dir: Path) -> Iterator[None]:
             request = early_prune.request_path(state_dir, canonical.digest(_last_line(path)))
         except FileNotFoundError:
             continue  # the sidecar has pruned it by itself
-        request.touch(0o600)
+        early_prune.write_request(request, log.archive)
         console.show_progress(f"{path}")
         yield
 

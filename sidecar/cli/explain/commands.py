@@ -61,7 +61,8 @@ def explain(
     NAME can also be a decision ID, which clients get in the header x-epochgate-decision-id. The
     command then reads from the audit log why this request failed. The records are not verified.
 
-    Exit status 1: no log contains the decision ID.
+    Exit status 1: no log contains the decision ID. If its record was pruned, the message says when,
+    and where copies are.
     """
     is_request = DECISION_ID.fullmatch(name or "") is not None
     if folders and not is_request:

@@ -7,6 +7,7 @@ from pathlib import Path
 from sidecar.audit.read import journal_set, query
 from sidecar.audit.read.query import RecordFilter
 from sidecar.cli import status
+from sidecar.cli.explain import pruned_records
 from sidecar.cli.options.journal_options import format_time, progress_reporter
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, CliError
@@ -110,11 +111,14 @@ def of_request(decision_id: str, folders: Sequence[Path]) -> Finding:
         CliError: No log contains the decision.
     """
     wanted = RecordFilter(request=decision_id)
-    for log in journal_set.find_distinct(folders):
+    logs = journal_set.find_distinct(folders)
+    for log in logs:
         found = [entry for _, entry in query.search(log, wanted, progress_reporter())]
         console.show_progress("")
         if found and isinstance(found[0], DecisionRecord):
             return _of_records(found[0], found[1:])
+    if (fate := pruned_records.describe(decision_id, logs)) is not None:
+        raise CliError(fate, 1)
     raise CliError(
         f"{', '.join(map(str, folders))}: no record of the decision {decision_id}; each pod "
         "records only its own decisions, so give its audit folder with --audit",

@@ -32,7 +32,12 @@ from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
-from sidecar.processes.start_error import StartError, system_message, wait_for_room
+from sidecar.processes.start_error import (
+    StartError,
+    system_message,
+    wait_for_descriptors,
+    wait_for_room,
+)
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import FileSigner
 from sidecar.telemetry import logs
@@ -148,7 +153,7 @@ def _create_instance_key(path: Path) -> None:
     try:
         FileSigner(fresh_bytes(signer.SEED_BYTES)).save(path)
     except OSError as error:
-        if error.errno in atomic_file.NO_SPACE:
+        if error.errno in atomic_file.PASSING:
             path.unlink(missing_ok=True)  # a part of a key would fail every later start
         raise
 
@@ -251,7 +256,10 @@ def _recover(
 ) -> tuple[str, ...]:
     """Recover a journal, or hold the gate. Return what /v1/state says about the cause."""
     try:
-        journal.recover(key, origin, boot, origin, clock.now(), wait_for_room=True)
+        wait_for_descriptors(
+            journal.folder,
+            lambda: journal.recover(key, origin, boot, origin, clock.now(), wait_for_room=True),
+        )
     except OSError as error:
         log.complain("audit log", journal.folder, error)
         gate.place_hold(holds.UNWRITABLE)
@@ -295,6 +303,7 @@ def _make_pruner(
         journal.folder, journal.recovery.start, sequencer.boundaries, settings.retention_ms,
         signed_size=signed_size,
         signed_time_ms=lambda: _beat_time_ms(gate),
+        wall_lead_ms=lambda: _wall_lead_ms(gate),
         write_record=write_record,
         on_result=lambda result: _log_prune(log, journal.folder, result, pruner.cause),
         boot=boot, early=early,
@@ -328,6 +337,12 @@ def _beat_time_ms(gate: Gate) -> int | None:
     """Return when the authority issued the beat of the current lease, or None without a lease."""
     lease = gate.snapshot.lease
     return lease.beat.body.issued_at if lease is not None and lease.is_live(clock.now()) else None
+
+
+def _wall_lead_ms(gate: Gate) -> int:
+    """Return by how much the wall clock is ahead of the beat of the lease; 0 without a lease."""
+    lease = gate.snapshot.lease
+    return 0 if lease is None else clock.now().wall - lease.beat.body.issued_at
 
 
 def _log_disk_level(log: Log, settings: sections.Audit, level: Level, usage: DiskUsage) -> None:

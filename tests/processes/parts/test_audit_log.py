@@ -18,7 +18,7 @@ from sidecar.cli.cluster.release import DIGEST_KEY
 from sidecar.config.sections import Audit, Sink, WitnessAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.instant import BootNs, WallMs
+from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.lease.lease import Lease
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
@@ -126,7 +126,9 @@ def announced(folder: Path) -> bool:
 SINKS = (Sink("must", "stdout", required=True, max_lag_ms=1000), Sink("may", "stdout"))
 
 
-async def test_old_segments_are_pruned_while_the_log_is_written(tmp_path: Path) -> None:
+async def test_old_segments_are_pruned_while_the_log_is_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     gate, lines = Gate(), Lines()
     settings = Audit(
         tmp_path, segment_bytes=2000, sync_period_ms=1, checkpoint_period_ms=20,
@@ -147,6 +149,8 @@ async def test_old_segments_are_pruned_while_the_log_is_written(tmp_path: Path) 
         await book.monitor.check()
         assert not announced(tmp_path), "nothing is an hour old"
         under_a_lease(gate, now + 2 * 3_600_000)
+        real = clock.now
+        monkeypatch.setattr(clock, "now", lambda: Now(real().boot, real().wall + 2 * 3_600_000))
         await book.monitor.check()
         assert not announced(tmp_path), "a required sink has none of them"
         sent = cursor.cursor_path(tmp_path / cursor.FOLDER, "must", ORIGIN)
