@@ -13,6 +13,13 @@ STARTED = "The gate is .*\n"
 MODELS = "curl -si http://127.0.0.1:17001/v1/models"
 PERMIT = "x-epochgate-decision: permit"
 LISTENERS = "ss -Hltn | wc -l"
+OUTPUT = "cat .terminal/job-*"
+PROCESSES = "grep -ls 'run.[sac]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l"
+
+
+def child_of(terminal, pid, pattern):
+    """Return the ID of the oldest process of a gate whose command line matches."""
+    return terminal.run(f"pgrep --oldest --parent {pid} --full '{pattern}'").strip()
 
 
 @pytest.mark.parametrize("system", ["linux", "macos"])
@@ -50,9 +57,9 @@ def test_the_console_follows_the_gate_and_is_never_in_its_way(isolated, tmp_path
     pid, output = isolated.start("epochgate up 8000", STARTED)
     assert "Console     http://127.0.0.1:17020 " in output
     isolated.until("curl -s http://127.0.0.1:17020/api/sources", r'"heard_ms":\d+,"ttl_ms"')
-    console = isolated.run(f"ps -o pid=,args= --ppid {pid} -ww | grep 'run console'").split()[0]
-    isolated.run(f"kill -KILL {console}")
-    isolated.until("cat .terminal/job-*", "the gate continues, but its console has ended")
+    isolated.run(f"kill -KILL {child_of(isolated, pid, 'run console')}")
+    isolated.until(OUTPUT, "console has ended")
+    assert '"hidden"' in isolated.run("curl -s http://127.0.0.1:17020/api/sources")
     assert PERMIT in isolated.run(MODELS)
     assert isolated.end(pid) == 0
 
@@ -73,7 +80,7 @@ def test_a_killed_gate_leaves_no_process_and_continues_without_its_peers_data(is
     isolated.serve(8000)
     pid, _ = isolated.start("epochgate up 8000", STARTED)
     isolated.end(pid, "KILL")
-    isolated.until("grep -ls 'run.[sac]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l", r"\A0\n")
+    isolated.until(PROCESSES, r"\A0\n")
     for data in (tmp_path / ".epochgate/state").glob("peer-*"):
         shutil.rmtree(data)
     isolated.serve(17011)  # somebody else has taken the status port
@@ -113,7 +120,9 @@ def test_an_expired_epoch_is_renewed_at_the_next_start(isolated):
     assert "The gate is open" in output
 
 
-def test_own_peers_are_used_and_a_process_that_ends_is_reported(terminal, valkey, tmp_path):
+def test_own_peers_are_used_and_a_sidecar_that_keeps_failing_ends_the_gate(
+    terminal, valkey, tmp_path
+):
     port = free_port_range()
     terminal.serve(port + 1)
     command = f"epochgate up {port + 1} --listen {port} --peer 127.0.0.1:{valkey.port}"
@@ -121,9 +130,32 @@ def test_own_peers_are_used_and_a_process_that_ends_is_reported(terminal, valkey
     assert "epochgate clear --context elsewhere" in output
     shown = terminal.run("EPOCHGATE_CONTEXT=elsewhere epochgate epoch show -o json 2>/dev/null")
     assert valkey.do("EXISTS", f"eg:{{{json.loads(shown)['domain']}}}:head")
-    sidecar = terminal.run(f"ps -o pid=,args= --ppid {pid} -ww | grep 'run sidecar'").split()[0]
+    terminal.run("echo '  limit: 1' >> elsewhere/.epochgate/sidecar.yaml")
+    sidecar = child_of(terminal, pid, "run sidecar")
     assert terminal.attempt(f"kill -KILL {sidecar}; wait {pid}")[0] == 69
-    assert "up: sidecar has ended" in terminal.run("cat .terminal/job-*")
+    assert re.search(r"error: up: sidecar has ended .*spec.limit.* 5 times", terminal.run(OUTPUT))
+
+
+def test_each_process_that_is_killed_is_started_again(isolated):
+    isolated.serve(8000)
+    pid, output = isolated.start("epochgate up 8000", STARTED)
+    status = re.search(r"Status +(\S+)", output)[1]
+    assert "running" in isolated.run(f"epochgate status --url {status}")
+    for name, pattern in ("peer-p1", "valkey-server"), ("authority", "run authority"):
+        isolated.run(f"kill -KILL {child_of(isolated, pid, pattern)}")
+        isolated.until(OUTPUT, rf"{name} has ended \(signal 9\)(?s:.*)Started {name} again")
+        assert PERMIT in isolated.run(MODELS)
+
+    everything = isolated.run(f"pgrep --parent {pid} --full 'sidecar run|valkey-server'").split()
+    isolated.run(f"epochgate halt --reason test && kill -KILL {' '.join(everything)}")
+    isolated.until(OUTPUT, "Started sidecar again")
+    assert "503" in isolated.until(MODELS, "HTTP/1.1")
+    isolated.until(MODELS, "EG901")
+    isolated.run("epochgate clear")
+    isolated.until(MODELS, PERMIT)
+    isolated.until(OUTPUT, r"The gate is open.\n(?s:.*)Started sidecar(?s:.*)The gate is open.\n")
+    isolated.end(pid, "KILL")
+    isolated.until(PROCESSES, r"\A0\n")
 
 
 def test_ctrl_c_does_not_wait_for_a_running_stream(isolated):

@@ -18,7 +18,7 @@ import msgspec
 from sidecar.cli.demo.controls.channel import Plan, Reply, Request
 from sidecar.cli.demo.fleet import clear, halt, policy_text
 from sidecar.cli.local_fleet.fleet import EPOCH_KEYS, Fleet
-from sidecar.cli.local_fleet.processes import Process
+from sidecar.cli.local_fleet.processes import Process, describe_end
 from sidecar.cli.output import console
 
 WATCH_S = 0.2
@@ -61,9 +61,7 @@ class Supervisor:
     def _report_ended(self) -> None:
         for process in [process for process in self._watched if process.has_ended]:
             self._watched.remove(process)
-            status = process.end() or 0
-            how = f"signal {-status}" if status < 0 else f"exit status {status}"
-            ended = f"{process.name} has ended ({how})"
+            ended = describe_end(process.name, process.end() or 0)
             if process is self._sidecar:
                 raise console.CliError(f"{ended}, so the demo ends too; log: {process.log}")
             console.print_text(f"warning: {ended}; log: {process.log}", err=True)

@@ -121,6 +121,12 @@ class Process:
             time.sleep(POLL_S)  # another process sends no event to wait for
 
 
+def describe_end(name: str, status: int) -> str:
+    """Return a sentence about the end of a process; a negative status is a signal."""
+    how = f"signal {-status}" if status < 0 else f"exit status {status}"
+    return f"{name} has ended ({how})"
+
+
 def spawn(command: Sequence[str], output: BinaryIO) -> subprocess.Popen[bytes]:
     """Start a process whose output goes to a file."""
     return subprocess.Popen(  # noqa: S603 - our own command line

@@ -69,6 +69,9 @@ def up(
 
     All keys are in one folder, so use this gate for trials and development. For production, use
     `epochgate init`.
+
+    If one of the processes ends, the command starts it again. Exit status 69: the gate could not
+    start, or a process that it needs keeps failing.
     """
     folder = _find_folder()
     last = record.load(folder)
@@ -109,7 +112,10 @@ def _run(folder: Path, now: Record, server: Path | None, found: str | None) -> N
         # The console starts last, so that it does not delay the gate.
         upstream = units.address(now.service)
         console_url = web_console.start(folder, started, upstream) if now.has_console else None
-        report.print_summary(gate.url, service, current, source, folder, console_url=console_url)
+        report.print_summary(
+            gate.url, service, current, source, folder,
+            status_url=gate.status_url, console_url=console_url,
+        )  # fmt: skip
         gate.watch()
 
 

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import time
+from collections.abc import Collection
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -37,6 +38,7 @@ class Gate:
 
     Attributes:
         url: The address for clients.
+        status_url: The address of the sidecar's status port.
     """
 
     def __init__(self, folder: Path, record: Record, children: Children) -> None:
@@ -45,7 +47,7 @@ class Gate:
         config = read.read_sidecar(folder / SIDECAR_FILE, os.environ).config
         inbound = config.proxy.inbound
         self.url = local_url(inbound) if isinstance(inbound, Address) else str(inbound)
-        self._status_url = local_url(config.status)
+        self.status_url = local_url(config.status)
 
     def start_peers(self, server: Path) -> None:
         """Start the embedded peers, and wait until they listen."""
@@ -88,6 +90,7 @@ class Gate:
         deadline = boot_after(clock.now().boot, OPEN_MS)
 
         def has_settled() -> bool:
+            self._children.check_running()
             if (state := self._read_state()) is None:
                 return False
             has_epoch = (state["epoch"] or {}).get("seq", 0) >= current.epoch.seq
@@ -99,26 +102,33 @@ class Gate:
         return current
 
     def watch(self) -> None:
-        """Print each change of the state and each warning, until the command is interrupted.
+        """Restart processes, and print warnings and changes of the state, until interrupted.
 
         Raises:
-            CliError: a process has ended.
+            CliError: a process that the gate needs keeps failing.
         """
         shown = ""
         sidecar = next(child for child in self._children.started if child.name == "sidecar")
         with sidecar.log.open("rb") as log:
             while True:
-                state = self._read_state()
-                if state is not None and (line := report.describe_state(state)) != shown:
+                self._children.restart_ended(self._can_continue)
+                if (state := self._read_state()) is None:
+                    shown = ""  # the user then sees when the sidecar is back
+                elif (line := report.describe_state(state)) != shown:
                     console.print_text(shown := line)
                 for warning in report.new_warnings(log):
                     console.print_text(warning, err=True)
                 time.sleep(WATCH_S)
 
+    def _can_continue(self, names: Collection[str]) -> bool:
+        """Return whether the gate can be open if only the processes with these names run."""
+        quorum = self._target.trust.body.quorum
+        peers = quorum.n if self._record.peers else sum(name.startswith("peer-") for name in names)
+        return "sidecar" in names and "authority" in names and peers >= max(quorum.r, quorum.w)
+
     def _read_state(self) -> dict[str, Any] | None:
-        self._children.check_running()
         with contextlib.suppress(CliError):
-            return fetch_state(self._status_url)
+            return fetch_state(self.status_url)
         return None
 
 

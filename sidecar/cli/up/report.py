@@ -28,7 +28,7 @@ _LABEL = 12  # columns
 
 def print_summary(
     url: str, service: str, current: GateEpoch, policy_file: Path | None, folder: Path,
-    *, console_url: str | None,
+    *, status_url: str, console_url: str | None,
 ) -> None:  # fmt: skip
     """Print the summary of a gate that has started.
 
@@ -38,6 +38,7 @@ def print_summary(
         current: The epoch in force.
         policy_file: The file with the policy of this epoch, if it is known.
         folder: The folder of the gate.
+        status_url: The address of the status port.
         console_url: The address of the web console, or None.
     """
     body = canonical.load(current.plan.policy, PolicyBody, policy.MAX_BYTES)
@@ -60,6 +61,7 @@ def print_summary(
     if observes:
         _print_row("Observed", "requests that the policy denies are only recorded, and forwarded")
     _print_row("Epoch", f"{current.epoch.seq}, {origin}, valid until {ends}")
+    _print_row("Status", f"{status_url} (serves /v1/state, /readyz and /metrics)")
     if console_url is not None:
         _print_row("Console", f"{console_url} (open it in your browser)")
     _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
