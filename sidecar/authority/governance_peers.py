@@ -139,6 +139,7 @@ class GovernancePeers:
             return None
         head, raw = stored.head, stored.signed_note
         if local is not None and local.covers(head):
+            self._fetched.pop(peer.id, None)  # it may be a second copy of a long log
             return StoredLog(head, raw, local)
         copy = self._fetched.get(peer.id)
         if copy is not None and copy.head == head:
@@ -152,7 +153,8 @@ class GovernancePeers:
         for first in dict.fromkeys((known, ())):
             with suppress(ProtocolError):
                 records = [*first, *await self._read_records(peer, head, len(first))]
-                copy = self._fetched[peer.id] = await asyncio.to_thread(LogCopy, raw, head, records)
+                copy = await asyncio.to_thread(LogCopy, raw, head, records, local)
+                self._fetched[peer.id] = copy
                 return StoredLog(head, raw, copy)
         return stored
 

@@ -18,6 +18,7 @@ Rules:
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
+from functools import lru_cache
 
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Json
@@ -84,6 +85,8 @@ class GovernanceTracker:
         self._prefix = origin.partition("/governance")[0]
         self._key = key
         self._recorded = set(recorded)
+        self._held: set[str] = set()  # names of the orders and the epoch in the state
+        self._removed: set[str] = set()
         self._versions: set[int] = set()  # of trust documents that were checked
         self._announced: dict[str, tuple[int, LogHead]] = {}  # by key: beat number and head
         self._wrong = ""
@@ -170,7 +173,22 @@ class GovernanceTracker:
             *self._conflicts(conflicts),
         ]
         self._recorded |= {entry_name(entry.kind, entry.detail) for entry in entries}
+        self._forget_removed(state)
         return tuple(entries)
+
+    def take_removed(self) -> set[str]:
+        """Return the names of the entries whose objects have left the state since the last call."""
+        removed, self._removed = self._removed, set()
+        return removed
+
+    def _forget_removed(self, state: IssuerState) -> None:
+        # Otherwise the memory would grow with each drill and each epoch.
+        held = {f"{order.body.action} {order.sha256}" for order in state.halts.orders}
+        if state.epoch is not None:
+            held.add(f"epoch {state.epoch.sha256}")
+        removed, self._held = self._held - held, held
+        self._recorded -= removed
+        self._removed = (self._removed | removed) - held
 
     def _documents(self, state: IssuerState) -> Iterator[Entry]:
         if state.documents.keys() <= self._versions:
@@ -234,12 +252,13 @@ def _about(order: Order) -> dict[str, Json]:
 
 def _signers(raw: bytes, max_bytes: int, state: IssuerState) -> list[Json]:
     sealed = envelope.parse(raw, max_bytes)
-    return list(envelope.signed_by(sealed, _keys(state)))
+    return list(envelope.signed_by(sealed, _keys(tuple(state.documents.values()))))
 
 
-def _keys(state: IssuerState) -> dict[KeyId, PublicKey]:
+@lru_cache(maxsize=1)  # a new log gets all orders at once
+def _keys(documents: tuple[bytes, ...]) -> Mapping[KeyId, PublicKey]:
     keys: dict[KeyId, PublicKey] = {}
-    for raw in state.documents.values():
+    for raw in documents:
         # Stored documents were verified. A key ID is a digest of the key, so it is unique.
         body = canonical.load(
             envelope.parse(raw, trust.MAX_BYTES).unverified_payload,

@@ -13,14 +13,16 @@ Rules:
 
 from collections.abc import Iterable, Sequence
 
+import msgspec
+
 from sidecar.core import envelope
 from sidecar.core.canonical import Json
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.issuer import governance
 from sidecar.core.issuer.events import Entry
-from sidecar.core.log import checkpoint, merkle, note, record
+from sidecar.core.log import checkpoint, merkle, note
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.record import StateChangeRecord
+from sidecar.core.log.tiles import WIDTH
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError, Reason
 
@@ -47,17 +49,28 @@ class LogCopy:
         signed_note: The checkpoint as it was signed.
         head: The result of `open_checkpoint` for it.
         unverified_records: The records from the first one on. Surplus ones are left out.
+        known: Another copy. If both begin with the same records, these are not hashed again.
 
     Raises:
         ProtocolError: AUDIT_CHAIN_BREAK if the records do not match the checkpoint.
     """
 
     def __init__(
-        self, signed_note: bytes, head: LogHead, unverified_records: Sequence[bytes]
-    ) -> None:
+        self, signed_note: bytes, head: LogHead, unverified_records: Sequence[bytes],
+        known: "LogCopy | None" = None,
+    ) -> None:  # fmt: skip
         self.signed_note, self.head = signed_note, head
         self.records = tuple(unverified_records[: head.size])
-        self.leaves = tuple(merkle.leaf_hash(line) for line in self.records)
+        self.leaves: tuple[bytes, ...] = ()
+        self._subtrees: list[tuple[bytes, ...]] = [()]  # of the tree before each bundle of records
+        if known is not None:
+            bundles = min(len(known.records), len(self.records)) // WIDTH
+            if known.records[: bundles * WIDTH] == self.records[: bundles * WIDTH]:
+                self.leaves = known.leaves[: bundles * WIDTH]
+                self._subtrees = known._subtrees[: bundles + 1]  # noqa: SLF001
+        self.leaves += tuple(map(merkle.leaf_hash, self.records[len(self.leaves) :]))
+        while (size := len(self._subtrees) * WIDTH) <= len(self.leaves):
+            self._subtrees.append(self._tree(size).subtrees)
         self._roots: dict[int, str] = {}
         if len(self.records) < head.size:
             detail = f"{len(self.records)} records, but the checkpoint covers {head.size}"
@@ -75,11 +88,15 @@ class LogCopy:
         if head.origin != self.head.origin or head.size > len(self.records):
             return False
         if head.size not in self._roots:
-            tree = merkle.Tree()
-            for leaf in self.leaves[: head.size]:
-                tree.append(leaf)
-            self._roots[head.size] = tree.root().hex()
+            self._roots[head.size] = self._tree(head.size).root().hex()
         return self._roots[head.size] == head.root
+
+    def _tree(self, size: int) -> merkle.Tree:
+        bundles = min(size // WIDTH, len(self._subtrees) - 1)
+        tree = merkle.Tree(bundles * WIDTH, self._subtrees[bundles])
+        for leaf in self.leaves[tree.size : size]:
+            tree.append(leaf)
+        return tree
 
     def covers(self, head: LogHead) -> bool:
         """Return whether the log contains a checkpoint of its key, or is of a later generation."""
@@ -87,11 +104,32 @@ class LogCopy:
 
     def entry_names(self) -> set[str]:
         """Return `governance.entry_name` of each entry."""
+        return entry_names(self.records)
+
+
+class _Record(msgspec.Struct):
+    """The fields of a record that identify an entry."""
+
+    type: str = ""
+    detail: dict[str, object] = {}
+
+
+def entry_names(records: Iterable[bytes]) -> set[str]:
+    """Return `governance.entry_name` of each entry among the records of a verified log.
+
+    Their form is not checked again, because the first beat after a takeover waits for this.
+
+    Raises:
+        ProtocolError: a record is no JSON object.
+    """
+    try:
         return {
             governance.entry_name(parsed.type, parsed.detail)
-            for parsed in map(record.parse, self.records)
-            if isinstance(parsed, StateChangeRecord) and parsed.type in governance.KINDS
+            for parsed in map(msgspec.json.Decoder(_Record).decode, records)
+            if parsed.type in governance.KINDS
         }
+    except msgspec.DecodeError as error:
+        raise ProtocolError(Reason.NONCANONICAL, f"a record cannot be read: {error}") from None
 
 
 def choose(

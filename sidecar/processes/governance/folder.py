@@ -5,7 +5,7 @@
     governance-KEYID/        the log of a key that was replaced
     governance-aside-TIME/   a log that was damaged, or that another history has replaced
 
-Nothing is ever deleted. The functions block, and must not change a journal that is open.
+No record is ever deleted. The functions block, and must not change a journal that is open.
 """
 
 import os
@@ -17,7 +17,6 @@ from pathlib import Path
 
 from sidecar import atomic_file, clock
 from sidecar.audit.format import checkpoints, segments
-from sidecar.audit.read import prover
 from sidecar.audit.write.recovery import read_journal
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer.governance_history import LogCopy, open_checkpoint
@@ -25,7 +24,7 @@ from sidecar.core.log import checkpoint, note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.parts.governance_log import TILES
+from sidecar.processes.parts.governance_log import export_tiles
 
 FOLDER = "governance"
 ASIDE = f"{FOLDER}-aside-"
@@ -67,6 +66,24 @@ def read(folder: Path, domain: str, public: PublicKey) -> LocalLog:
         return LocalLog(None, head, error.detail)
 
 
+def read_appended(folder: Path, known: LogCopy, domain: str, public: PublicKey) -> LocalLog:
+    """Like `read`, after this process has appended to a known log; reads only the new records.
+
+    Raises:
+        OSError: the folder cannot be read.
+    """
+    records, offset = list(known.records), _journal_bytes(known)
+    with suppress(ProtocolError):
+        raw = checkpoints.read_raw(folder) or b""
+        head = open_checkpoint(raw, domain, (public,))
+        for path in segments.find(folder, 0):
+            size = path.stat().st_size
+            records += (line[:-1] for line in segments.read(path, min(offset, size)))
+            offset = max(0, offset - size)
+        return LocalLog(LogCopy(raw, head, records, known), head)
+    return read(folder, domain, public)
+
+
 def install(folder: Path, local: LocalLog, copy: LogCopy, public: PublicKey) -> Path | None:
     """Make a copy the log in a folder. Return where the previous log was moved, if it was.
 
@@ -101,7 +118,7 @@ def export(folder: Path, copy: LogCopy, public: PublicKey) -> None:
     Raises:
         OSError, ProtocolError: the tiles were not written.
     """
-    prover.export(folder, folder / TILES, NoteKey(copy.head.origin, public))
+    export_tiles(folder, NoteKey(copy.head.origin, public))
 
 
 def checkpoints_aside(
@@ -155,4 +172,8 @@ def select(folder: Path, key: str) -> None:
 
 def _is_all_signed(folder: Path, copy: LogCopy) -> bool:
     size = sum(path.stat().st_size for path in segments.find(folder, 0))
-    return size == sum(len(line) + 1 for line in copy.records)
+    return size == _journal_bytes(copy)
+
+
+def _journal_bytes(copy: LogCopy) -> int:
+    return sum(map(len, copy.records)) + len(copy.records)

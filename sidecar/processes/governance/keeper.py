@@ -82,6 +82,7 @@ class GovernanceKeeper:
         self._notices: dict[Condition, asyncio.TimerHandle] = {}
         # What the log must contain, by name. Another history or another key gets these entries too.
         self._wanted: dict[str, Entry] = {}
+        self._removed: set[str] = set()  # those of them that beats no longer name
         self._lost: LogHead | None = None  # the end of the previous key's log, if that was lost
         self._reset()
 
@@ -110,7 +111,9 @@ class GovernanceKeeper:
         Raises:
             RecordError: the log cannot be continued, or writing failed or took too long.
         """
-        self._wanted |= {governance.entry_name(one.kind, one.detail): one for one in entries}
+        new = {governance.entry_name(one.kind, one.detail): one for one in entries}
+        self._wanted |= new
+        self._removed = (self._removed | self.tracker.take_removed()) - new.keys()
         try:
             # The work goes on after a timeout, so that a disk that hangs delays no halt.
             async with asyncio.timeout(WAIT_S + 2 * STORE_S):
@@ -185,7 +188,7 @@ class GovernanceKeeper:
             self._names |= missing.keys()
             head = await self._writer[0].record(list(missing.values()))
             if head != (await self._load()).head:
-                self._local = None
+                await self._load_appended()
         local = await self._load()
         if local.copy is None:
             raise RecordError(f"{self._folder}: {local.damage}; restart the authority")
@@ -305,9 +308,10 @@ class GovernanceKeeper:
         """Keep only the entries that beats still name, so that the next log gets no others."""
         epochs = [name for name, entry in self._wanted.items() if entry.kind == "epoch"]
         conflicts = [name for name, entry in self._wanted.items() if entry.kind == "conflict"]
-        for name in (*epochs[:-1], *conflicts):
+        for name in {*epochs[:-1], *conflicts, *self._removed}:
             if name in (self._names or ()):
-                del self._wanted[name]
+                self._wanted.pop(name, None)
+        self._removed &= self._wanted.keys()
 
     async def _load(self) -> LocalLog:
         if self._local is None:
@@ -315,6 +319,12 @@ class GovernanceKeeper:
             args = (self._folder, self._domain, self._key.public)
             self._local = await asyncio.to_thread(folders.read, *args)
         return self._local
+
+    async def _load_appended(self) -> None:
+        known, self._local = (await self._load()).copy, None
+        if known is not None:
+            args = (self._folder, known, self._domain, self._key.public)
+            self._local = await asyncio.to_thread(folders.read_appended, *args)
 
     async def _store(self, copy: LogCopy) -> None:
         self._stored, need = copy.head, self._driver.trust.body.quorum.w

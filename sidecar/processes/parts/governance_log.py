@@ -11,7 +11,8 @@
 """
 
 import asyncio
-from collections.abc import Iterator, Sequence
+import shutil
+from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
@@ -28,10 +29,8 @@ from sidecar.config import sections
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.issuer import governance, governance_history
 from sidecar.core.issuer.events import Entry
-from sidecar.core.issuer.governance import KINDS
-from sidecar.core.log import record
+from sidecar.core.log import tiles
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.processes.start_error import StartError, system_message
@@ -75,7 +74,8 @@ class GovernanceLog:
         self._progress = asyncio.Event()
         self._export_wanted = asyncio.Event()
         self._is_finished = False
-        self.entry_names = set(_entry_names(folder, self._journal.seq))
+        lines = segments.first_lines(folder, 0, self._journal.seq)
+        self.entry_names = governance_history.entry_names(lines)
         loop = asyncio.get_running_loop()
         # No requests are recorded here, so no digest key is needed.
         self._recorder = Recorder(self._journal, boot, origin, self._on_hold, loop.call_soon, b"")
@@ -196,13 +196,32 @@ class GovernanceLog:
                 asyncio.get_running_loop().call_later(RETRY_S, self._export_wanted.set)
 
     async def _export(self) -> bool:
-        args = (self._folder, self.tiles, self._note_key)
         try:
-            await asyncio.to_thread(prover.export, *args)
+            await asyncio.to_thread(export_tiles, self._folder, self._note_key)
         except (OSError, ProtocolError, NotYetError) as error:
             self._log.complain("governance log tiles", self.tiles, error)
             return False
         return True
+
+
+def export_tiles(folder: Path, key: NoteKey) -> None:
+    """Write the tiles of the log in a folder, and remove old partial tiles. This blocks.
+
+    Each checkpoint adds a partial bundle, and together these take a hundred times the space of the
+    log. C2SP tlog-tiles permits their removal once the full tile exists. Those of the newest full
+    tile stay, for clients that have just read the previous checkpoint.
+
+    Raises:
+        OSError, ProtocolError, NotYetError: the tiles were not written.
+    """
+    to = folder / TILES
+    try:
+        prover.export(folder, to, key)
+    finally:  # also if the disk is full, because this makes room
+        for partials in list(to.glob("tile/**/*.p")):
+            tile = tiles.parse(partials.relative_to(to).with_suffix("").as_posix())
+            if tile is not None and (to / tiles.path(tile.level, tile.number + 1)).exists():
+                shutil.rmtree(partials)
 
 
 def _ignore_lifted_hold(_: Reason) -> None:
@@ -227,11 +246,3 @@ def _open_journal(folder: Path, key: FileSigner, origin: str, boot: str) -> Jour
             "log from the peers, because each key can sign only one history"
         ) from None
     return journal
-
-
-def _entry_names(folder: Path, count: int) -> Iterator[str]:
-    """Yield the names of the entries in a log."""
-    for line in segments.first_lines(folder, 0, count):
-        parsed = record.parse(line)
-        if isinstance(parsed, StateChangeRecord) and parsed.type in KINDS:
-            yield governance.entry_name(parsed.type, parsed.detail)

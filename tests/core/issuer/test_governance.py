@@ -166,3 +166,11 @@ def test_a_log_key_without_its_role_is_a_condition_and_continues() -> None:
     without = rotation.make_successor(TRUST, {Role.LOG: rotation.other_keys(Role.LOG, 1)})
     assert book.conditions(without)[Condition.GOVERNANCE_RETIRED]
     assert not book.is_unusable
+
+
+def test_orders_that_have_left_the_state_are_named_once_and_forgotten() -> None:
+    book, order = fresh(), builders.make_order(TRUST)
+    book.take_new_entries(issued_with(order), ())
+    assert book.take_removed() == set()
+    assert book.take_new_entries(issued_with(), ()) == ()
+    assert (book.take_removed(), book.take_removed()) == ({f"halt {order.sha256}"}, set())

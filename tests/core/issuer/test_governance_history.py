@@ -66,3 +66,19 @@ def test_a_checkpoint_that_another_key_signed_is_refused():
     raw = signed(governance.origin("test", KEY.key_id, 2), "a", builders.signer(Role.LOG, 2))
     with pytest.raises(ProtocolError):
         open_checkpoint(raw, "test", [KEY.public])
+
+
+@pytest.mark.parametrize("shared", [0, 255, 256, 600, 700])
+def test_a_copy_is_the_same_whichever_known_copy_it_is_built_on(shared):
+    letters = "abcdefg" * 100
+    whole, known = log(letters), log(letters[:shared] + "x" * (600 - shared))
+    copy = LogCopy(whole.signed_note, whole.head, whole.records, known)
+    assert copy.leaves == whole.leaves
+    assert all(copy.contains(log(letters[:size]).head) for size in (1, 256, 257, 512, 700))
+    assert copy.contains(known.head) == (shared >= 600)
+
+
+def test_a_known_copy_does_not_make_other_records_pass():
+    known = log("a" * 600)
+    with pytest.raises(ProtocolError):
+        LogCopy(known.signed_note, known.head, [b"x", *known.records[1:]], known)

@@ -12,6 +12,8 @@ from sidecar.audit.format import segments
 from sidecar.authority.governance_peers import GovernancePeers
 from sidecar.authority.issuer_driver import RecordError
 from sidecar.core.issuer.events import Condition, Entry
+from sidecar.core.issuer.state import IssuerState
+from sidecar.core.log import merkle, tiles
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from sidecar.processes.governance import folder as folders
@@ -298,3 +300,46 @@ async def test_a_new_key_ends_a_loss_and_its_log_names_the_old_one(tmp_path, pee
     assert told(tmp_path / "backup", new) == ["start", 2, "stop"]
     previous = json.loads(log_in(tmp_path / "backup", new).records[0])["detail"]["previous"]
     assert previous == {"origin": head.origin, "size": head.size, "root": head.root}
+
+
+async def test_a_new_record_is_written_and_followed_without_hashing_the_log_again(
+    tmp_path, peers, monkeypatch
+):
+    hashed, leaf_hash = [], merkle.leaf_hash
+    # The tiles are written in the background, and no beat waits for them.
+    monkeypatch.setattr("sidecar.processes.parts.governance_log.export_tiles", lambda *_: None)
+    async with running(tmp_path / "first", peers) as process:
+        await process.record(*range(4 * tiles.WIDTH))
+        before = log_in(tmp_path / "first")
+        monkeypatch.setattr(merkle, "leaf_hash", lambda raw: hashed.append(raw) or leaf_hash(raw))
+        head = await process.record(5000)
+        reader = GovernancePeers(connect(peers), "test")
+        found = await reader.read(KEY.public, before)
+        reader.close()
+        assert len(hashed) < tiles.WIDTH
+    assert [one.copy.head for one in found.values()] == [head] * 3
+
+
+async def test_partial_tiles_are_removed_when_a_later_tile_is_full_too(tmp_path, peers):
+    folder = tmp_path / "governance/tiles/tile"
+    async with running(tmp_path, peers) as process:
+        for first in range(0, 800, 200):
+            head = await process.record(*range(first, first + 200))
+            await until((folder.parent / tiles.path(0, *divmod(head.size, tiles.WIDTH))).exists)
+    for level in ("0", "entries"):
+        names = sorted(path.name for path in (folder / level).iterdir())
+        assert names == ["000", "001", "002", "002.p", "003.p"]
+
+
+async def test_the_next_log_gets_only_the_orders_that_beats_still_name(tmp_path, peers):
+    trust, key = Process.trust, builders.signer(Role.LOG, 2)
+    old, new = (builders.make_order(trust, halt_id=letter * 32) for letter in "ab")
+    async with running(tmp_path, peers) as process:
+        for order in (old, new):
+            state = IssuerState(trust, KEY.key_id, None)
+            state.add_orders([order])
+            await process.keeper.record(process.keeper.tracker.take_new_entries(state, ()))
+        process.keeper.use_key(key)
+        await process.record()
+        await process.record()
+    assert log_in(tmp_path, key).entry_names() == {f"trust {trust.sha256}", f"halt {new.sha256}"}
