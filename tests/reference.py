@@ -51,6 +51,8 @@ EXIT_CODES = {
     console.BAD_DATA: "An input file is wrong.",
     console.UNAVAILABLE: "A required server or program cannot be reached.",
     console.INTERNAL: "Epochgate has a bug.",
+    console.INCOMPLETE: "The command did only a part of its work, for example in one of two "
+    "regions. Standard error says how to complete it.",
     console.PERMISSION: "Permission was denied.",
     console.CONFIGURATION: "The configuration is wrong.",
     console.VERIFICATION_FAILED: "Verification failed because data was changed.",

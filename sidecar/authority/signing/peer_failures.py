@@ -6,8 +6,10 @@ from sidecar.core.peers.fault import PeerFault
 
 OK = "ok"
 CANNOT_LIST = "this account cannot list what pods have written"
+CANNOT_FOLLOW = "cannot follow"  # begins the result of a peer whose readers are stuck
 
 _NEXT_STEPS = {
+    CANNOT_FOLLOW: 'follow the steps under "Several regions" in docs/profiles.md',
     PeerFault.DENIED.value: "check the user name and passwordFile of each peer in the file of "
     "--config, and the permissions of this user on the peer",
     PeerFault.TIMEOUT.value: "check that the peers run and that this machine can reach them",

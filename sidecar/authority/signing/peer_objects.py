@@ -131,8 +131,14 @@ async def read_state(
     if floor is not None:
         digests.add(floor.sha256)
     epochs = await _read_epochs(peers, trust, now, sorted(digests), notes)
-    newest, raw = _newest(epochs)
+    newest, raw = _newest([pair for pair in epochs if not is_superseded(pair[0], trust)] or epochs)
     return PeerState(newest, raw, _merge_orders(answers, trust, now), results, tuple(notes))
+
+
+def is_superseded(epoch: Epoch, trust: Trust) -> bool:
+    """Return whether readers leave an epoch for the floor of the trust document."""
+    floor = trust.body.floors.epoch
+    return floor is not None and epoch.seq <= floor.seq and epoch.sha256 != floor.sha256
 
 
 async def read_history(

@@ -108,6 +108,7 @@ DEFAULTS: Mapping[str, Sequence[Default]] = {
         ("halts", "wait", "epoch show", "epoch history", "policy publish", "trust publish"), _PEERS
     ),
     "peers accounts": (_AUTHORITY,),
+    "peers repair": _PEERS,
     "cluster drop-shared": _PEERS,
     "epoch verify": (_TRUST,),
     **dict.fromkeys(

@@ -1,19 +1,48 @@
 """Read the fleet in a command. In a large fleet this takes seconds, so the user is told."""
 
+from collections.abc import Collection, Iterable, Sequence
+
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
+from sidecar.authority.issuer_driver import PeerLike
+from sidecar.authority.signing import regions
+from sidecar.authority.signing.peer_failures import OK
 from sidecar.cli.output import console
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.issuer.fleet import Member
+from sidecar.core.objects.trust import Quorum
 
 SHOWN_MIN = 2_000  # new reports, which take half a second to verify
 SLOW_MS = 1_000
 
 
 class CommandReader(FleetReader):
-    """Shows progress on a terminal, and knows how long its reads take."""
+    """Shows progress on a terminal, and knows how long its reads take.
 
-    _longest_ms = 0
+    With the `quorum` of the trust document, a region that was not read counts as a gap.
+    """
+
+    def __init__(
+        self, peers: Sequence[PeerLike], domain: str, services: Collection[str] = (),
+        issuers: Iterable[str] = (), *, quorum: Quorum | None = None,
+    ) -> None:  # fmt: skip
+        super().__init__(peers, domain, services, issuers)
+        self._quorum, self._longest_ms = quorum, 0
+
+    @property
+    def unread(self) -> list[str]:
+        """The peers that may form a region that the last read has missed."""
+        if self._quorum is None:
+            return []
+        results = {peer.id: self.failures.get(peer.id, OK) for peer in self._peers}
+        return regions.find_unreached(results, self._quorum, self._quorum.r)
+
+    @property
+    def gaps(self) -> list[str]:
+        """Why the last read may have missed instances although peers have answered."""
+        if unread := self.unread:
+            return [f"{', '.join(unread)} may form a region that was not read", *super().gaps]
+        return super().gaps
 
     @property
     def timeout_advice(self) -> str:

@@ -5,11 +5,11 @@ command could end another halt than the one that the user has in mind.
 """
 
 import difflib
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from sidecar import clock
-from sidecar.authority.signing import object_signer
+from sidecar.authority.signing import object_signer, regions
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.authority.signing.peer_orders import PeerOrders
@@ -28,6 +28,7 @@ from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
 from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
+from sidecar.sync.redis_client import Peer
 
 
 def clear_halt(
@@ -36,13 +37,13 @@ def clear_halt(
     """Sign and publish a clear; if the request names no ID, for the only halt in force.
 
     Raises:
-        CliError: nothing was signed, or no peer stored the clear.
+        CliError: nothing was signed, no peer stored the clear, or it may not have reached a region.
     """
     found, members = target.run(lambda peers: quarantine.read_fleet(peers, target.trust))
     trust, halt_id = found.trust, request.clears or _only_halt(found, members)
     halt = next((one for one in found.orders.active if one.body.halt_id == halt_id), None)
     if len(causes := quarantine.with_same_cause(found, members, halt_id)) > 1:
-        quarantine.publish_clears(target, trust, causes, request, keys, output=output)
+        quarantine.publish_clears(target, found, causes, request, keys, output=output)
         _warn_of_other_halts(found.orders.active, members)
         return
     try:
@@ -58,7 +59,8 @@ def clear_halt(
             why = explain_failures(found.results)
             raise CliError(f"clear: no peer answered {why}", console.UNAVAILABLE) from None
         raise CliError(f"clear: {error}", console.BAD_DATA) from None
-    results = target.run(lambda peers: delivery.deliver(peers, trust, order))
+    repaired, results = target.run(lambda peers: _deliver(peers, found, order))
+    reach = delivery.find_reach(trust, results, repaired)
     undo, others = None, [one for one in found.orders.active if one is not halt]
     if halt is not None:
         undo = format_command(
@@ -69,10 +71,18 @@ def clear_halt(
     if output == "json":
         fields["undo"] = undo
         fields["still_in_force"] = [one.body.halt_id for one in others]
-    delivery.print_delivery("clear", trust, results, output, fields)
+    delivery.print_delivery("clear", reach, results, output, fields)
     if undo and output != "json":
         console.print_text("To undo this, halt again:", f"  {undo}", err=True)
     _warn_of_other_halts(others, members)
+    reach.check("clear", "whose sidecars may stay closed")
+
+
+async def _deliver(
+    peers: Sequence[Peer], found: PeerOrders, order: Order
+) -> tuple[Mapping[str, str], Mapping[str, str]]:
+    repaired = await delivery.repair_before_clears(peers, found.trust, found.results, [order])
+    return repaired, await delivery.deliver(peers, found.trust, order)
 
 
 def _warn_of_other_halts(others: Sequence[Order], members: Sequence[Member]) -> None:
@@ -88,7 +98,8 @@ def _warn_of_other_halts(others: Sequence[Order], members: Sequence[Member]) -> 
 
 def _only_halt(found: PeerOrders, members: Sequence[Member]) -> str:
     active, need = found.orders.active, found.trust.body.quorum.r
-    if len(active) == 1 and found.answered >= need:
+    unread = regions.describe_unread(found.results, found.trust.body.quorum)
+    if len(active) == 1 and found.answered >= need and unread is None:
         return active[0].body.halt_id
     for halt in sorted(active, key=lambda order: order.body.issued_at):
         console.print_text(_describe(halt), f"  {_same_command(halt)}", err=True)
@@ -97,6 +108,10 @@ def _only_halt(found: PeerOrders, members: Sequence[Member]) -> str:
             f"clear: without an ID, all halts must be known, but {found.answered} of {need} needed "
             f"peers answered {explain_failures(found.results)}",
             console.UNAVAILABLE,
+        )
+    if unread is not None:
+        raise CliError(
+            f"clear: without an ID, all halts must be known, but {unread}", console.UNAVAILABLE
         )
     if active:
         raise CliError(

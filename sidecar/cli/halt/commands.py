@@ -82,6 +82,10 @@ def halt(
 
     The route table can exempt paths for health checks and metrics. Sidecars always forward requests
     for exempt paths.
+
+    Exit status 75: the command was given the peers of several regions, and the halt may not have
+    reached one of them. It is in force in the others. `epochgate peers repair` completes the
+    delivery. 69: no peer stored the halt.
     """
     kind, value = scopes.parse_scope(said["scope"])
     order = OrderRequest(said["reason"], kind, value, requested_by=said["by"])
@@ -124,6 +128,9 @@ def clear(
     --quarantine, it exits with status 1 if a sidecar is still quarantined 5 seconds later.
 
     The trust document sets how many resume keys must sign. Repeat --key for each of these keys.
+
+    Exit status 75: the command was given the peers of several regions, and the clear may not have
+    reached one of them. `epochgate peers repair` completes the delivery. 69: too few peers answer.
     """
     halt_id = halt_id and halt_id.strip().lower()
     if halt_id is not None and not _ID.fullmatch(halt_id):

@@ -3,12 +3,17 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
+from sidecar import clock
+from sidecar.authority.peer_repair import repair_peers
+from sidecar.authority.signing import peer_objects, regions
 from sidecar.authority.signing.order_delivery import publish_order
-from sidecar.authority.signing.peer_failures import advise
+from sidecar.authority.signing.peer_failures import OK, advise
+from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.cli.options.peer_options import show_acks
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
+from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerFault
@@ -47,16 +52,54 @@ async def deliver(peers: Sequence[Peer], trust: Trust, order: Order) -> dict[str
     return results
 
 
+async def repair_before_clears(
+    peers: Sequence[Peer], trust: Trust, read: Mapping[str, str], clears: Sequence[Order]
+) -> Mapping[str, str]:
+    """Copy what the peers lack, so that no region resumes without a halt or an epoch of the others.
+
+    Args:
+        peers: The peers of all regions.
+        trust: The trust document in force.
+        read: The results of the last read. The command does not wait for silent peers again.
+        clears: The clears that are published next.
+    """
+    answering = peer_objects.answering(peers, read)
+    done = await repair_peers(answering, trust, clock.now().wall, clears=clears)
+    return {**read, **done.results}
+
+
+async def repair_after_halt(
+    peers: Sequence[Peer], trust: Trust, results: Mapping[str, str]
+) -> Mapping[str, str]:
+    """Repair the peers if a region lacks a trust document, because it may not know the halt key."""
+    if trust.version == 1 or not regions.has_several(results, trust.body.quorum):
+        return {}
+    reader = HoldingsReader(peers, trust, clock.now().wall)
+    await reader.read_trusts()
+    newer = {one.version: one.sha256 for one in reader.links.trusts if one.version > 1}
+    if all(newer.items() <= held.trusts.items() for held in reader.holdings.values()):
+        return reader.results
+    return (await repair_peers(peers, trust, clock.now().wall)).results
+
+
+def find_reach(trust: Trust, results: Mapping[str, str], repaired: Mapping[str, str]) -> Reach:
+    """Return how far an order has come, given the results of its write and of the repair."""
+    quorum = trust.body.quorum
+    return Reach(add_repair(results, repaired, quorum), quorum, quorum.w)
+
+
 def print_delivery(
-    name: str, trust: Trust, results: Mapping[str, str], output: str, fields: Mapping[str, object]
+    name: str, reach: Reach, results: Mapping[str, str], output: str, fields: Mapping[str, object]
 ) -> None:
-    """Print the fields of an order and the result of each peer.
+    """Print the fields of an order and the result of each peer; `results` are those of its write.
 
     Raises:
         CliError: no peer stored the order.
     """
-    need = trust.body.quorum.w
-    acks = show_acks(results, need, output, fields)
+    need, acks = reach.needed, list(results.values()).count(OK)
+    show_acks(
+        reach.results, need, output, {**fields, **(reach.as_json() if output == "json" else {})}
+    )
     if acks == 0:
         outcome = ", so nothing has changed"
         if any(result.startswith(PeerFault.TIMEOUT.value) for result in results.values()):
@@ -64,7 +107,7 @@ def print_delivery(
         raise CliError(
             f"{name}: no peer stored it{outcome}; {advise(results)}", console.UNAVAILABLE
         )
-    if acks < need:
+    if acks < need and not reach.unreached:
         console.print_text(
             f"warning: {name}: {acks} of {need} needed peers stored it; a running authority copies "
             "it to the others",

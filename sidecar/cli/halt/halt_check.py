@@ -22,7 +22,9 @@ from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import FLEET_OPTIONS
 from sidecar.cli.output.suggestions import suggest_name
+from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Role
 from sidecar.fleet_view.names import list_names
@@ -60,15 +62,19 @@ def halt_check(
     value. Each sidecar that has verified the drill repeats the value in its next report. If
     --timeout expires first, the command lists the sidecars that have not answered and exits with
     status 124.
+
+    Exit status 75: the command was given the peers of several regions, and the drill may not have
+    reached one of them.
     """
     target = options.resolve()
     signers = load_keys(keys)
 
-    async def job(peers: Sequence[Peer]) -> tuple[Quoted, CommandReader]:
+    async def job(peers: Sequence[Peer]) -> tuple[Quoted, CommandReader, Reach]:
         now = clock.now()
         trust = await peer_objects.find_newest_trust(peers, target.trust, now.wall)
         only = [service] if service else []
-        watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT])
+        quorum = trust.body.quorum
+        watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT], quorum=quorum)
         services = {member.report.body.service for member in await watch.read(now)}
         if len(watch.failures) == len(peers):
             why = explain_failures(watch.failures)
@@ -89,13 +95,16 @@ def halt_check(
             why = explain_failures(results)
             raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
         ends_s = began_s + timeout_ms / 1000
-        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch
+        again = ("halt-check", *(("--service", service) if service else ()))
+        reach = Reach(results, quorum, quorum.w, again, (*FLEET_OPTIONS, "--key", "--timeout"))
+        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch, reach
 
     try:
-        quoted, reader = target.run(job)
+        quoted, reader, reach = target.run(job)
     except CeremonyError as error:
         raise CliError(f"halt-check: {error}", console.BAD_DATA) from None
-    _print_quotes(quoted, reader.gaps, output)
+    _print_quotes(quoted, reader.gaps, reach, output)
+    reach.check("halt-check", "and a halt would not reach it either")
     _check_quotes(quoted, reader, timeout_ms)
 
 
@@ -134,10 +143,12 @@ async def _wait_for_quotes(
     return quoted
 
 
-def _print_quotes(quoted: Quoted, gaps: Sequence[str], output: str) -> None:
+def _print_quotes(quoted: Quoted, gaps: Sequence[str], reach: Reach, output: str) -> None:
     if output == "json":
         is_ok = bool(quoted) and None not in quoted.values() and not gaps
-        console.print_json({"quoted": quoted, "ok": is_ok})
+        console.print_json(
+            {"quoted": quoted, "ok": is_ok and not reach.unreached, **reach.as_json()}
+        )
         return
     rows = [(name, "unknown" if ms is None else f"{ms} ms") for name, ms in sorted(quoted.items())]
     console.table(("instance", "quoted after"), rows)

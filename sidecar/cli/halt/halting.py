@@ -4,11 +4,12 @@
 * Two halts need a look-up first: one for a route, and one whose key the local trust document does
   not know. Each peer is asked on its own, and the first peer that confirms the halt ends the wait.
 * A halt is refused only if a read quorum has answered and none of these peers confirms it. With
-  fewer answers, a silent peer could hold a newer epoch or trust document.
+  fewer answers, a silent peer could hold a newer epoch or trust document. With several regions, the
+  answers must be enough for a read quorum in each.
 """
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -55,6 +56,7 @@ class _Outcome:
     names: KnownNames | None
     members: Sequence[Member]
     other_epoch: str | None
+    repaired: Mapping[str, str]
 
 
 def place_halt(
@@ -63,7 +65,8 @@ def place_halt(
     """Sign and publish a halt; with `force`, also for a route that the route table lacks.
 
     Raises:
-        CliError: nothing was signed, no peer stored the halt, or sidecars ignore it.
+        CliError: nothing was signed, no peer stored the halt, sidecars ignore it, or it may not
+            have reached a region.
     """
     route = request.value if request.kind == "route" and not force else None
     trust = target.trust
@@ -106,7 +109,9 @@ async def _look_up(
     if not answers:
         return pinned
     best = max(answers, key=lambda one: (one.objection is None, one.trust.version, one.epoch))
-    if best.objection is not None and len(answers) >= min(len(peers), best.trust.body.quorum.r):
+    quorum = best.trust.body.quorum
+    needed = min(len(peers), quorum.r + max(0, len(peers) - quorum.n))
+    if best.objection is not None and len(answers) >= needed:
         raise CeremonyError(best.objection)
     return best.trust
 
@@ -147,9 +152,11 @@ async def _check(peers: Sequence[Peer], trust: Trust, results: dict[str, str]) -
     now = clock.now().wall
     with suppress(CeremonyError):  # two documents contradict each other
         trust = await peer_objects.find_newest_trust(peers, trust, now)
+    repaired = await delivery.repair_after_halt(peers, trust, results)
     names = await known_names.read_names(peers, trust, now)
     other = None if names else await other_deployment.describe_other_epoch(peers, trust)
-    return _Outcome(results, trust, names, await reports.read_instances(peers, trust, now), other)
+    members = await reports.read_instances(peers, trust, now)
+    return _Outcome(results, trust, names, members, other, repaired)
 
 
 def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
@@ -158,27 +165,36 @@ def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
     undo = None
     if scope.kind != "drill":
         undo = delivery.clear_command(outcome.trust, order.body.halt_id)
-    fields: dict[str, object] = {
-        "halt_id": order.body.halt_id, "stops": describe_effect(scope.kind, scope.value),
-    }  # fmt: skip
+    reach = delivery.find_reach(outcome.trust, outcome.results, outcome.repaired)
+    effect = describe_effect(scope.kind, scope.value)
+    if reach.unreached and undo is not None:
+        effect += ", but only in the regions that were reached"
+    fields: dict[str, object] = {"halt_id": order.body.halt_id, "stops": effect}
     if output == "json":
         fields |= {"instances": stopped, "undo": undo}
-    delivery.print_delivery("halt", outcome.trust, outcome.results, output, fields)
+    delivery.print_delivery("halt", reach, outcome.results, output, fields)
     _check_accepted(order, outcome)
     if doubt := known_names.scope_warning(scope, outcome.names, members):
         console.print_text(f"warning: halt: {doubt}", err=True)
-    if output == "json" or undo is None:
-        return
+    if output != "json" and undo is not None:
+        _print_effect(order, outcome, stopped, has_doubt=bool(doubt))
+        console.print_text("To end the halt:", f"  {undo}", err=True)
+    reach.check("halt", "whose sidecars go on serving")
+
+
+def _print_effect(
+    order: Order, outcome: _Outcome, stopped: Sequence[str], *, has_doubt: bool
+) -> None:
+    scope, members = order.body.scope, outcome.members
     if stopped:
         count = reports.count_instances(len(stopped), len(members))
         console.print_text(f"The halt stops {count}: {list_names(stopped)}", err=True)
-    elif members and (scope.kind in ("model", "tenant") or not doubt):
+    elif members and (scope.kind in ("model", "tenant") or not has_doubt):
         names = list_names([member.name for member in members])
         console.print_text(f"The halt applies to such requests on: {names}", err=True)
     if scope.kind == "route" and outcome.names and scope.value in outcome.names.routes:
         paths = list_names(outcome.names.routes[scope.value])
         console.print_text(f"Route {scope.value} has these paths: {paths}", err=True)
-    console.print_text("To end the halt:", f"  {undo}", err=True)
 
 
 def _check_accepted(order: Order, outcome: _Outcome) -> None:

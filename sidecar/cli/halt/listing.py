@@ -12,8 +12,10 @@ from sidecar.audit_report.stops.catalog import Catalog
 from sidecar.audit_report.stops.collector import StopCollector
 from sidecar.audit_report.stops.section import add_history
 from sidecar.authority.evidence.history import order_signers
-from sidecar.authority.signing.peer_failures import explain_failures
-from sidecar.authority.signing.peer_orders import read_all_orders
+from sidecar.authority.signing import peer_objects, regions
+from sidecar.authority.signing.peer_failures import OK, explain_failures
+from sidecar.authority.signing.peer_holdings import HoldingsReader
+from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
 from sidecar.cli.halt import delivery, stop_output
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
 from sidecar.cli.options.governance_options import GOVERNANCE, GovernanceOptions
@@ -22,7 +24,10 @@ from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, find_trust
 from sidecar.cli.options.period_options import period_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.cli.output.next_command import format_command
+from sidecar.cli.output.unreached_regions import REPAIR
 from sidecar.core.log.record import Record
+from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
 Example:
@@ -54,16 +59,18 @@ def halts(
     refused and cut, and how many passed between the signing and the effect. With --audit or
     --governance, it also lists quarantines.
 
-    Exit status 80: a log does not verify, or a request was permitted in spite of a halt.
+    Exit status 80: a log does not verify, or a request was permitted in spite of a halt. 75: the
+    command was given the peers of several regions, and one of them was not read or lacks a halt
+    that is in force.
     """
-    catalog, faults = Catalog(), list[str]()
+    catalog, faults, region_problem = Catalog(), list[str](), None
     if governance_folders:
         trust_file = find_trust_file(options.trust_file, options.config)
         governance = GovernanceOptions(governance_folders, trust_file).load(period)
         add_history(catalog, governance.history, period)
         faults += governance.faults
     elif options.config or options.peers or not logs:
-        _add_from_peers(catalog, options.resolve())
+        region_problem = _add_from_peers(catalog, options.resolve())
     collector = StopCollector(period, catalog)
     faults += _read_logs(logs, collector)
     section = collector.section()
@@ -79,9 +86,12 @@ def halts(
         for fault in faults[:-1]:
             console.print_text(f"error: halts: {fault}", err=True)
         raise CliError(f"halts: {faults[-1]}", console.VERIFICATION_FAILED)
+    if region_problem is not None:
+        raise CliError(f"halts: {region_problem}", console.INCOMPLETE)
 
 
-def _add_from_peers(catalog: Catalog, target: PeerTarget) -> None:
+def _add_from_peers(catalog: Catalog, target: PeerTarget) -> str | None:
+    """Add the orders on the peers. Return why the list may not hold for each region, or None."""
     found = target.run(lambda peers: read_all_orders(peers, target.trust, clock.now().wall))
     answered, need = found.answered, found.trust.body.quorum.r
     if not answered:
@@ -104,6 +114,29 @@ def _add_from_peers(catalog: Catalog, target: PeerTarget) -> None:
     for order in found.orders.union(found.outdated.orders).orders:
         is_void = order in found.outdated.orders
         catalog.add_signed(order, order_signers(found.chain, order), is_void=is_void)
+    if unread := regions.describe_unread(found.results, found.trust.body.quorum):
+        return f"the list may be incomplete, because {unread}"
+    if regions.has_several(found.results, found.trust.body.quorum) and found.orders.active:
+        return target.run(lambda peers: _describe_undelivered(peers, found))
+    return None
+
+
+async def _describe_undelivered(peers: Sequence[Peer], found: PeerOrders) -> str | None:
+    quorum = found.trust.body.quorum
+    answering = peer_objects.answering(peers, found.results)
+    reader = HoldingsReader(answering, found.trust, clock.now().wall)
+    await reader.read_orders()
+    for halt in reader.links.orders.active:
+        results = dict.fromkeys(found.results, "unknown")
+        results |= {
+            peer: OK for peer, held in reader.holdings.items() if halt.sha256 in held.orders
+        }
+        if lacking := regions.find_unreached(results, quorum, quorum.w):
+            return (
+                f"{', '.join(lacking)} may form a region that lacks halt {halt.body.halt_id} and "
+                f"goes on serving; run: {format_command(*REPAIR)}"
+            )
+    return None
 
 
 def _read_logs(folders: Sequence[Path], collector: StopCollector) -> list[str]:

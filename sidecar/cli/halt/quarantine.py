@@ -22,7 +22,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from sidecar import clock
-from sidecar.authority.signing import object_signer, peer_objects
+from sidecar.authority.signing import object_signer, peer_objects, regions
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
@@ -74,6 +74,12 @@ def clear_quarantine(
             f"{need} needed peers answered {explain_failures(found.results)}",
             console.UNAVAILABLE,
         )
+    if unread := regions.describe_unread(found.results, found.trust.body.quorum):
+        raise CliError(
+            f"clear: to tell evidence from halts, all halts must be known, but {unread}; or give "
+            "only the peers of the regions that answer",
+            console.UNAVAILABLE,
+        )
     causes = find_causes(found, members, _ask_sidecars(sidecars))
     if request.clears and request.clears not in _halt_ids(found):
         causes.setdefault(request.clears, UNKNOWN)
@@ -87,13 +93,16 @@ def clear_quarantine(
             problem = "no sidecar is quarantined; if requests are denied, see: epochgate status"
         raise CliError(f"clear: {problem}", console.BAD_DATA)
     publish_clears(
-        target, found.trust, {one: causes[one] for one in chosen}, request, keys, output=output
+        target, found, {one: causes[one] for one in chosen}, request, keys, output=output
     )
 
 
 def with_same_cause(found: PeerOrders, members: Iterable[Member], named: str) -> dict[str, str]:
     """Return the evidence in reports with the cause of the named one; none without a quorum."""
-    causes = find_causes(found, members) if found.answered >= found.trust.body.quorum.r else {}
+    quorum = found.trust.body.quorum
+    if found.answered < quorum.r or regions.describe_unread(found.results, quorum):
+        return {}
+    causes = find_causes(found, members)
     return {evidence: causes[evidence] for evidence in choose(causes, named)}
 
 
@@ -142,7 +151,7 @@ def choose(causes: Mapping[str, str], named: str | None) -> list[str]:
 
 def publish_clears(
     target: PeerTarget,
-    trust: Trust,
+    found: PeerOrders,
     causes: Mapping[str, str],
     request: OrderRequest,
     keys: Sequence[Signer],
@@ -161,7 +170,7 @@ def publish_clears(
             "pods by ones with new state folders",
             console.BAD_DATA,
         )
-    now = clock.now().wall
+    trust, now = found.trust, clock.now().wall
     try:
         orders = [
             object_signer.make_order(
@@ -174,7 +183,8 @@ def publish_clears(
     if output != "json":
         for evidence, cause in causes.items():
             console.print_text(f"Clearing {evidence}: {_describe(evidence, cause)}", err=True)
-    results = target.run(lambda peers: _deliver(peers, trust, orders))
+    repaired, results = target.run(lambda peers: _deliver(peers, found, orders))
+    reach = delivery.find_reach(trust, results, repaired)
     fields: dict[str, object] = {"pieces of evidence": len(orders)}
     if output == "json":
         named = next((one for one in orders if one.body.clears == request.clears), orders[0])
@@ -182,7 +192,8 @@ def publish_clears(
             "clear_id": named.body.halt_id, "clears": named.body.clears, "undo": None,
             "evidence": list(causes),
         }  # fmt: skip
-    delivery.print_delivery("clear", trust, results, output, fields)
+    delivery.print_delivery("clear", reach, results, output, fields)
+    reach.check("clear", "whose sidecars may stay closed")
     if names := _wait_for_end(target, trust):
         problem = (
             f"clear: still quarantined: {names}; stop whoever signs the contradictions and run "
@@ -203,9 +214,13 @@ async def read_fleet(peers: Sequence[Peer], trust: Trust) -> tuple[PeerOrders, l
     return found, await reports.read_instances(answering, found.trust, now)
 
 
-async def _deliver(peers: Sequence[Peer], trust: Trust, orders: Iterable[Order]) -> dict[str, str]:
+async def _deliver(
+    peers: Sequence[Peer], found: PeerOrders, orders: Sequence[Order]
+) -> tuple[Mapping[str, str], Mapping[str, str]]:
+    trust = found.trust
+    repaired = await delivery.repair_before_clears(peers, trust, found.results, orders)
     commands = [line for order in orders for line in peer_objects.order_commands(trust, order)]
-    return dict(await peer_objects.publish(peers, commands))
+    return repaired, await peer_objects.publish(peers, commands)
 
 
 def _wait_for_end(target: PeerTarget, trust: Trust) -> str:

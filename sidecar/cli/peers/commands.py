@@ -18,6 +18,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, CONFIGURATION, USAGE, CliError
 from sidecar.cli.peers import fleet_use, next_steps, peer_logins
 from sidecar.cli.peers.account_folder import Account, AccountFolder
+from sidecar.cli.peers.repair import repair
 from sidecar.cli.scaffold import accounts
 from sidecar.cli.scaffold.accounts import READER
 from sidecar.core.objects.trust import Trust
@@ -66,7 +67,10 @@ class _Outcome:
 
 @click.group(epilog="\b\nExamples:\n  epochgate peers accounts\n")
 def peers() -> None:
-    """Manage the accounts of the Redis peers."""
+    """Manage the accounts of the Redis peers, and repair peers that lack signed objects."""
+
+
+peers.add_command(repair)
 
 
 @peers.command("accounts", epilog=EXAMPLES)

@@ -37,6 +37,7 @@ ROWS = {
     "cluster drop-shared": [["--config", "wrong-sidecar.yaml"]],
     "peers accounts": [["--config", "wrong-sidecar.yaml"],
                        ["--config", "sidecar.yaml", "--service", TEXT]],
+    "peers repair": [PEERS, ["--config", "wrong-sidecar.yaml"]],
     "examples": [[TEXT]],
     "completion": [[TEXT]],
     "demo": [["--sidecars", TEXT]],
