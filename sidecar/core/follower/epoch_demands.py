@@ -194,7 +194,8 @@ def check_removals(
 ) -> None:
     """Check that an epoch drops no service, route or service index of the current one by accident.
 
-    An epoch must list in `removes` what it removes.
+    An epoch must list in `removes` what it removes. A sidecar that has missed epochs accepts each
+    chain that one accepts which saw every step.
 
     Raises:
         ProtocolError: EPOCH_CHAIN_BREAK.
@@ -205,9 +206,10 @@ def check_removals(
     inventory = state.epoch_inventory()
     if inventory is None:
         return
-    removed = find_removals(
-        inventory, EpochInventory(agreed_epoch.predicate.scope.services, routes, "")
-    )
+    # A step that opens the scope to all services removes none, and leaves no name to remove later.
+    was_open = any(not step.scope.services for step in store.steps(agreed_epoch, mark))
+    services = () if was_open else agreed_epoch.predicate.scope.services
+    removed = find_removals(inventory, EpochInventory(services, routes, ""))
     listed = store.removed_names(agreed_epoch, mark)
     unlisted = [name for name in removed if not epoch_removals.is_listed(listed, name, service)]
     if agreed_epoch.predicate.services is UNSET and not epoch_removals.lists_any_entry(listed):

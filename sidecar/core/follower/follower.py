@@ -72,8 +72,7 @@ class Follower:
     def __init__(self, trust: Trust, config: FollowerConfig, marks: Marks | None) -> None:
         self._config = config
         self._state = FollowerState(trust, marks, config.service, config.instance)
-        last_wall = WallMs(0 if marks is None else marks.last_wall)
-        self._lease_evaluator = LeaseEvaluator(trust, config, self._state, last_wall)
+        self._lease_evaluator = LeaseEvaluator(trust, config, self._state, self._state.last_wall)
         self._integrity = self._lease_evaluator.integrity
         self._reply_evaluator = ReplyEvaluator(self._state, self._lease_evaluator)
         self._trust = trust

@@ -15,6 +15,8 @@ Rules:
   the mark of the epoch falls back to the signed floor, because a stolen key may have raised it.
   Nothing else lowers a mark. While the new document is being stored, the marks are written as they
   will be under it, so that a crash leaves no mixed state.
+* A start with a newer `trust.file` has the same effect. The versions in between are unknown then,
+  so an epoch above the floor stays only if the current epoch keys have signed it.
 
 Source: TUF 1.0.34 section 5.3.11.
 """
@@ -28,7 +30,7 @@ from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot, hardest_fir
 from sidecar.core.follower import events
 from sidecar.core.follower.beat_clock import BeatClock
 from sidecar.core.follower.equivocation import SeenBeats, make_conflict, to_counters
-from sidecar.core.instant import Now
+from sidecar.core.instant import Now, WallMs
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.lease.quorum import Agreement
 from sidecar.core.objects import epoch as epochs
@@ -39,7 +41,7 @@ from sidecar.core.objects.halt import NO_HALTS, Order
 from sidecar.core.objects.trust import Mark, Role, Trust, TrustRef
 from sidecar.core.peers import high_water_marks
 from sidecar.core.peers.content_store import ContentStore
-from sidecar.core.peers.high_water_marks import Latch, Marks, ObjectMark
+from sidecar.core.peers.high_water_marks import Latch, Marks, ObjectMark, apply_floor
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.core.rules import routes
 from sidecar.core.rules.epoch_removals import EpochInventory
@@ -77,13 +79,15 @@ class FollowerState:
         self._service, self._instance = service, instance
         self._beats: dict[str, ObjectMark] = {} if stored is None else dict(stored.beats)
         self._latches: tuple[Latch, ...] = () if stored is None else stored.latches
-        self._seen_beats = SeenBeats(self._beats)
         self._route_text = None if stored is None else stored.routes
         self._last_wall = 0 if stored is None else stored.last_wall
+        self.epoch = None if stored is None else stored.epoch
+        if stored is not None:
+            self._catch_up(stored)
+        self._seen_beats = SeenBeats(self._beats)
         self.clock = BeatClock()
         # The pinned trust document has a file of its own; a newer one from the peers has not.
         self._stores_trust = stored is not None and stored.trust_envelope is not None
-        self.epoch = None if stored is None else _apply_floor(stored.epoch, trust, fallen=False)
         self.held_since: Now | None = None
         self.successor: Trust | None = None
         self.generation = 0 if stored is None else stored.generation
@@ -97,6 +101,20 @@ class FollowerState:
         self._valid_orders = self.halts.without_void(trust)
         if self._route_text is not None:
             self.routes = routes.parse(self._route_text.encode())
+
+    def _catch_up(self, stored: Marks) -> None:
+        """Apply the trust document of the start, which may be newer than the stored one."""
+        trust = self._trust
+        is_newer = stored.trust.version < trust.version
+        fallen = high_water_marks.has_fallen(self.epoch, trust, keys_may_differ=is_newer)
+        self.epoch = apply_floor(self.epoch, trust, fallen=fallen)
+        if not self._beats.keys() <= trust.keys[Role.BEAT].keys():
+            self._beats, self._last_wall = _keep_issuers(trust, self._beats), 0
+
+    @property
+    def last_wall(self) -> WallMs:
+        """The wall clock at the latest lease, or 0 if it must not be trusted."""
+        return WallMs(self._last_wall)
 
     def is_rollback(self, named: Mark) -> bool:
         """Return whether an epoch is older than the accepted one or than the signed floor."""
@@ -198,9 +216,7 @@ class FollowerState:
         return make_conflict(Reason.EQUIVOCATION, digests, (stored.raw, successor.raw))
 
     def _marks_under(self, after: Trust) -> tuple[ObjectMark | None, dict[str, ObjectMark], int]:
-        epoch = _apply_floor(
-            self.epoch, after, fallen=self._trust.has_other_keys(after, Role.EPOCH)
-        )
+        epoch = apply_floor(self.epoch, after, fallen=self._trust.has_other_keys(after, Role.EPOCH))
         # The clock of a replaced issuer may have been ahead, and no newer beat could correct that.
         last_wall = 0 if self._trust.has_other_keys(after, Role.BEAT) else self._last_wall
         return epoch, _keep_issuers(after, self._beats), last_wall
@@ -351,17 +367,6 @@ class FollowerState:
                 former=high_water_marks.former_keys(trust),
             )
         )
-
-
-def _apply_floor(mark: ObjectMark | None, trust: Trust, *, fallen: bool) -> ObjectMark | None:
-    """Return the mark, or the signed floor if the mark is below it or `fallen` is set."""
-    # The floor, signed by root keys, also decides between two epochs with its number.
-    floor = trust.body.floors.epoch
-    if floor is None or (mark is not None and mark.sha256 == floor.sha256):
-        return mark
-    if mark is not None and mark.seq > floor.seq and not fallen:
-        return mark
-    return ObjectMark(seq=floor.seq, sha256=floor.sha256, envelope="")
 
 
 def _keep_issuers(trust: Trust, by_issuer: Mapping[str, V]) -> dict[str, V]:

@@ -322,13 +322,16 @@ class ContentStore:
             sealed.unverified_payload, epoch.PAYLOAD_TYPE, named.sha256, (), sealed
         )
 
+    def steps(self, newest: Epoch, marked: ObjectMark) -> list[Predicate]:
+        """Return the epochs after the marked one, from `newest` backwards."""
+        chain = [newest.predicate]
+        while (link := chain[-1].prev_sha256) not in (None, marked.sha256):
+            chain.append(self._read_unverified(str(link)))
+        return chain
+
     def removed_names(self, newest: Epoch, marked: ObjectMark) -> frozenset[str]:
         """Return the names that epochs after the marked one list in `removes`, up to `newest`."""
-        names, predicate = set(newest.predicate.removes), newest.predicate
-        while predicate.prev_sha256 is not None and predicate.prev_sha256 != marked.sha256:
-            predicate = self._read_unverified(predicate.prev_sha256)
-            names.update(predicate.removes)
-        return frozenset(names)
+        return frozenset(name for step in self.steps(newest, marked) for name in step.removes)
 
     def _check_chain(self, newest: Epoch, marked: ObjectMark) -> Epoch | Missing:
         seq, link = newest.seq, newest.predicate.prev_sha256

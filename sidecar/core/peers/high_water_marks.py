@@ -17,11 +17,11 @@ from dataclasses import replace
 
 import msgspec
 
-from sidecar.core import canonical
+from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Id16, Name, Sha256, Strict
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.instant import WallMs
-from sidecar.core.objects import trust
+from sidecar.core.objects import epoch, trust
 from sidecar.core.objects.trust import RetiredKey, Role, Trust, TrustRef
 from sidecar.core.reason import BY_CODE, ProtocolError, Reason
 
@@ -131,8 +131,10 @@ def trust_in_force(stored: Marks | None, pinned: Trust, now: WallMs) -> Trust:
         ProtocolError: TRUST_WITHHELD, EQUIVOCATION or STATE_CORRUPT: the stored state can't be used
             with the pinned document.
     """
-    if stored is None or stored.trust.version < pinned.version:
+    if stored is None:
         return pinned
+    if stored.trust.version < pinned.version:
+        return _with_former_keys(pinned, stored)
     named = stored.trust
     if named.version == pinned.version:
         if named.sha256 != pinned.sha256:
@@ -160,6 +162,52 @@ def trust_in_force(stored: Marks | None, pinned: Trust, now: WallMs) -> Trust:
     return _with_former_keys(opened, stored)
 
 
+def apply_floor(mark: ObjectMark | None, trust: Trust, *, fallen: bool) -> ObjectMark | None:
+    """Return the mark of the epoch under a trust document; that of a floor has no envelope.
+
+    Args:
+        mark: The highest accepted epoch, or None.
+        trust: The trust document that comes into force.
+        fallen: Whether the epoch keys have changed, so that a stolen key may have raised the mark.
+    """
+    floor = trust.body.floors.epoch
+    if floor is None:
+        return None if mark is None or (fallen and not _is_signed(mark, trust)) else mark
+    # The floor, signed by root keys, also decides between two epochs with its number.
+    if mark is not None and (mark.sha256 == floor.sha256 or (mark.seq > floor.seq and not fallen)):
+        return mark
+    return ObjectMark(seq=floor.seq, sha256=floor.sha256, envelope="")
+
+
+def has_fallen(mark: ObjectMark | None, trust: Trust, *, keys_may_differ: bool) -> bool:
+    """Return whether a stored epoch has lost its signatures under the document of a new process.
+
+    The process has not seen the steps that led to the document, so it cannot compare their keys.
+
+    Args:
+        mark: The stored mark, or None.
+        trust: The trust document in force at the start.
+        keys_may_differ: Whether the state may have been stored under other epoch keys. If not, only
+            a signer that has lost its role counts, and a higher threshold does not. Earlier
+            releases kept the epoch of such a signer.
+    """
+    if mark is None or _is_signed(mark, trust):
+        return False
+    if keys_may_differ or not mark.envelope:
+        return keys_may_differ
+    signatures = envelope.parse(mark.envelope.encode(), epoch.MAX_BYTES).signatures
+    return any(key not in trust.keys[Role.EPOCH] for key, _ in signatures)
+
+
+def _is_signed(mark: ObjectMark, trust: Trust) -> bool:
+    try:
+        sealed = envelope.parse(mark.envelope.encode(), epoch.MAX_BYTES)
+        trust.open(sealed, Role.EPOCH, epoch.PAYLOAD_TYPE, WallMs(0))  # expiry lowers no mark
+    except ProtocolError:
+        return False
+    return True
+
+
 def former_keys(trust: Trust) -> tuple[FormerKey, ...]:
     """Return the former keys of a trust document in the form of `Marks.former`."""
     return tuple(
@@ -172,6 +220,8 @@ def former_keys(trust: Trust) -> tuple[FormerKey, ...]:
 def _with_former_keys(trust: Trust, stored: Marks) -> Trust:
     keys: dict[Role, dict[KeyId, RetiredKey]] = {}
     for item in stored.former:
+        if item.keyid in trust.revoked or item.keyid in trust.keys[item.role]:
+            continue  # `trust` may be newer than the stored state
         public = PublicKey(bytes.fromhex(item.public))
         keys.setdefault(item.role, {})[KeyId(item.keyid)] = RetiredKey(public, WallMs(item.until))
     return replace(trust, former=keys) if keys else trust

@@ -80,3 +80,16 @@ def test_removals_are_checked_after_a_restart() -> None:
     made.run_round(600, beat(builders.open_epoch(raw, TRUST), 2, 500))
     assert made.lease is None
     assert Reason.EPOCH_CHAIN_BREAK in last_round(made.commands).faults
+
+
+def test_a_missed_epoch_that_opened_the_scope_explains_a_missing_service() -> None:
+    """No single step removes `other`, so a sidecar that saw each epoch accepts the last one."""
+    middle = builders.epoch_bytes(TRUST, FIRST)
+    last = builders.epoch_bytes(TRUST, builders.open_epoch(middle, TRUST), scope=FEWER)
+    assert run_round_with(last, middle).lease.epoch_seq == 3
+
+
+def test_a_missed_epoch_that_opened_the_scope_explains_no_missing_route() -> None:
+    middle = builders.epoch_bytes(TRUST, FIRST)
+    last = builders.epoch_bytes(TRUST, builders.open_epoch(middle, TRUST), routes_blob=RENAMED)
+    assert run_round_with(last, middle).lease.epoch_seq == 1
