@@ -89,7 +89,7 @@ class Issuer:
         self.state = IssuerState(trust, config.key_id, state)
         self._trust_search = TrustSearch(trust, self.state)
         self._epoch_search = EpochSearch(trust, self.state)
-        self._reader = PeerViewReader(trust, config.key_id, config.public)
+        self._reader = PeerViewReader(self.trust, config.key_id, config.public)
         self._tracker = tracker
         self.election = Election(trust.domain, config, process, self.state)
         self.fleet = Fleet(trust.domain, max(KEEP_MIN_MS, KEEP_TTLS * config.ttl_ms))
@@ -206,6 +206,9 @@ class Issuer:
         if self._trust_search.successor is not None:
             self._store_state(now)
             return
+        if self._trust_search.read_earlier(list(self._progress.replies.values())):
+            # Keys that only earlier documents list may have signed orders.
+            self._reader = PeerViewReader(self.trust, self._config.key_id, self._config.public)
         self._change_key(now)
         self._views = {
             peer: self._reader.read(values, now.wall)

@@ -10,7 +10,10 @@ Rules:
 * The epoch, all orders and all trust documents are stored before a beat names them. So a restart
   with empty peers goes back behind none of them.
 * No epoch is accepted below the floor in the trust document. If a rotation replaced epoch keys, a
-  higher mark falls back to the floor, because a stolen key may have signed it.
+  higher mark falls back to the floor, because a stolen key may have signed it. That also holds
+  for a rotation that this authority learns from a newer `trust.file`.
+* Stored trust documents are kept when `trust.file` is newer, also if versions are missing in
+  between. Sidecars with an old file need each version.
 * An order whose key was revoked is named until a clear settles it, but not longer: a new sidecar
   can't read the order and would wait for it without end.
 * A new beat key takes over the state and continues the numbers, so that going back to the old key
@@ -30,7 +33,7 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order
 from sidecar.core.objects.trust import Role, Trust, TrustRef
-from sidecar.core.peers.high_water_marks import ObjectMark
+from sidecar.core.peers.high_water_marks import ObjectMark, apply_floor, has_fallen
 from sidecar.core.reason import ProtocolError, Reason
 
 TYPE = "urn:epochgate:issued:v1"
@@ -41,14 +44,15 @@ NUMBER_MAX = canonical.INTEGER_LIMIT - 1
 SEQ_MAX = NUMBER_MAX - RESERVED_AHEAD  # above it the key has to be replaced
 INHERITED_MAX = JUMP_MAX // 2  # sidecars refuse a much higher number as the first of a key
 DIGEST_LINE = 65  # hex digest and a newline
-DOCUMENTS_MAX = 64  # stored trust documents, for sidecars that missed a version
+DOCUMENTS_MAX = 1024  # stored trust documents, for sidecars that missed a version
 
 
 class State(Strict, frozen=True):
     """The stored state. `reserved` is the highest number that may have been used.
 
     `trust` names the document in force. `trusts` contains the envelopes of the documents up to it,
-    the oldest first; it is empty if the pinned document is in force. Old files have neither field.
+    the oldest first, perhaps with a gap. Earlier releases left it empty if the pinned document was
+    the only one, and old files have neither field.
     """
 
     type: str = msgspec.field(name="_type")
@@ -126,8 +130,19 @@ def _open_documents(raws: tuple[str, ...], now: WallMs) -> dict[int, Trust]:
     # All documents are opened in order, because each keeps the former keys that signed orders.
     kept: list[Trust] = []
     for raw in (raw.encode() for raw in raws):
-        kept.append(kept[-1].open_successor(raw, now) if kept else trust.parse(raw, now))
+        kept.append((open_link(kept[-1], raw) if kept else None) or trust.parse(raw, now))
     return {document.version: document for document in kept}
+
+
+def open_link(earlier: Trust, raw: bytes) -> Trust | None:
+    """Return the document in an envelope if it follows an earlier one, else None.
+
+    This is for documents whose content is already known to be right, so no clock is needed.
+    """
+    try:
+        return earlier.open_successor(raw, WallMs(NUMBER_MAX))
+    except ProtocolError:
+        return None
 
 
 class IssuerState:
@@ -143,6 +158,7 @@ class IssuerState:
         mark: The number, digest and envelope of the current epoch. Without an epoch, the signed
             floor with an empty envelope, or None.
         documents: Version -> envelope of the trust documents up to the newest.
+        linked_from: The lowest version from which these are known to lead to the newest.
         halts: All known orders.
         used: The highest number that may have been used. The next beat has a higher one.
         generation: Number of the state returned last by `encode`.
@@ -164,11 +180,14 @@ class IssuerState:
             self.halts = NO_HALTS.union(halt.parse_unverified(raw.encode()) for raw in stored.halts)
         self._trust = TrustRef(version=under.version, sha256=under.sha256)
         self.dirty = stored is not None and stored.trust != self._trust
-        kept = () if stored is None or stored.trust != self._trust else stored.trusts
-        self.documents = {
-            under.version - len(kept) + 1 + at: raw.encode() for at, raw in enumerate(kept)
-        } or {under.version: under.raw}
-        self._apply_trust(under, fallen=False)
+        raws = [] if stored is None else [raw.encode() for raw in stored.trusts]
+        self.documents = {trust.parse_unverified(raw).version: raw for raw in raws}
+        self.documents.setdefault(under.version, under.raw)
+        self.linked_from = under.version
+        keys_may_differ = self.dirty and not (raws and _has_same_epoch_keys(raws[-1], under))
+        self._apply_trust(
+            under, fallen=has_fallen(self.mark, under, keys_may_differ=keys_may_differ)
+        )
         if stored is not None and stored.issuer != issuer:
             self.change_issuer(issuer)
 
@@ -186,24 +205,33 @@ class IssuerState:
         self.documents[after.version] = after.raw
         while len(self.documents) > DOCUMENTS_MAX:
             del self.documents[min(self.documents)]
+        self.linked_from = max(self.linked_from, min(self.documents))
         self._trust = TrustRef(version=after.version, sha256=after.sha256)
         self._apply_trust(after, fallen=before.has_other_keys(after, Role.EPOCH))
         self.dirty = True
 
+    def add_earlier_trust(self, earlier: Trust, later: Trust, under: Trust) -> None:
+        """Extend the chain of documents backwards by one version.
+
+        Args:
+            earlier: The document before the oldest linked one.
+            later: The oldest linked one, in an envelope that the root keys of `earlier` accept.
+            under: The document in force, with the keys of `earlier` among its former ones.
+        """
+        found = {earlier.version: earlier.raw, later.version: later.raw}
+        self.dirty = self.dirty or not found.items() <= self.documents.items()
+        self.documents |= found
+        self.linked_from, self._under = earlier.version, under
+
     def _apply_trust(self, under: Trust, *, fallen: bool) -> None:
-        floors, mark = under.body.floors, self.mark
-        self.used = max(self.used, floors.beat.get(self._issuer, 0))
+        self.used = max(self.used, under.body.floors.beat.get(self._issuer, 0))
         self._under = under
         standing = self.halts.without_void(under)
         self.dirty = self.dirty or standing.seq != self.halts.seq
         self.halts = standing
-        floor = floors.epoch
-        if floor is None or (mark is not None and mark.sha256 == floor.sha256):
-            return
-        if mark is None or floor.seq >= mark.seq or fallen:
-            self.mark = ObjectMark(seq=floor.seq, sha256=floor.sha256, envelope="")
-            self.epoch = None
-            self.dirty = True
+        mark = apply_floor(self.mark, under, fallen=fallen)
+        if mark != self.mark:
+            self.mark, self.epoch, self.dirty = mark, None, True
 
     def add_orders(self, orders: list[Order]) -> bool:
         """Add orders, and return whether any was new."""
@@ -275,14 +303,9 @@ class IssuerState:
                 epoch=self.mark,
                 halts=tuple(order.raw.decode() for order in self.halts.orders),
                 trust=self._trust,
-                trusts=self._stored_documents(),
+                trusts=tuple(raw.decode() for _, raw in sorted(self.documents.items())),
             )
         )
-
-    def _stored_documents(self) -> tuple[str, ...]:
-        if len(self.documents) == 1:
-            return ()  # the pinned document has a file of its own
-        return tuple(self.documents[version].decode() for version in sorted(self.documents))
 
     def on_stored(self) -> None:
         """Note that the state returned last by `encode` is durable."""
@@ -307,6 +330,11 @@ def open_own_beat(raw: bytes, issuer: envelope.KeyId, public: envelope.PublicKey
     return beat.parse(
         envelope.VerifiedPayload(body, sealed.payload_type, canonical.digest(body), signers)
     )
+
+
+def _has_same_epoch_keys(stored: bytes, under: Trust) -> bool:
+    before = trust.build_unsigned(trust.parse_unverified(stored))  # verified before it was stored
+    return not before.has_other_keys(under, Role.EPOCH)
 
 
 def _open_mark(mark: ObjectMark) -> Epoch | None:

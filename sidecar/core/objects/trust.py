@@ -165,6 +165,19 @@ class Trust:
             former[role] = {key: item for key, item in known.items() if key not in excluded}
         return former
 
+    def with_former_keys_of(self, earlier: "Trust", until: WallMs) -> "Trust":
+        """Return this document with the keys of an earlier one, which was replaced at `until`.
+
+        This is for a process that follows the chain backwards, one version at a time.
+        """
+        former: dict[Role, dict[KeyId, RetiredKey]] = {}
+        for role in _ORDER_ROLES:
+            retired = {key: RetiredKey(public, until) for key, public in earlier.keys[role].items()}
+            known = {**retired, **self.former.get(role, {})}
+            excluded = self.keys[role].keys() | self.revoked
+            former[role] = {key: item for key, item in known.items() if key not in excluded}
+        return replace(self, former=former)
+
     def _check_follows(self, body: TrustBody) -> None:
         if body.version != self.version + 1:
             raise ProtocolError(

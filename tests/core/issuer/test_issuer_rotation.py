@@ -197,13 +197,15 @@ def test_a_high_epoch_of_stolen_keys_is_replaced_by_the_floor() -> None:
     assert world.must_beat().body.epoch.sha256 == FIRST.sha256
 
 
-def test_without_a_floor_the_epoch_stays_valid_without_its_keys() -> None:
+def test_without_a_floor_an_epoch_ends_with_its_keys() -> None:
     world = World()
     world.must_beat()
     world.put_trust(rotation.make_successor(TRUST, NEW_EPOCH_KEYS))
-    assert world.must_beat().body.epoch.sha256 == FIRST.sha256
+    assert world.beat() is None
+    assert Condition.NO_EPOCH in world.told()
     world.restart()
-    assert world.must_beat().body.epoch.sha256 == FIRST.sha256
+    world.let_beats_age()
+    assert world.beat() is None
 
 
 def test_a_higher_floor_stops_the_beats_until_its_epoch_is_found() -> None:

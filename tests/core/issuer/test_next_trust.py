@@ -1,7 +1,7 @@
 """The search for the next trust document."""
 
 from sidecar.core.instant import WallMs
-from sidecar.core.issuer.next_trust import CHECK_MS, TrustSearch
+from sidecar.core.issuer.next_trust import CHECK_MS, CHECKED_MAX, TrustSearch
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
@@ -103,3 +103,13 @@ def test_missing_trust_documents_are_written_to_a_peer() -> None:
     walk.keys_to_read(WallMs(NOW + 1), check=False)
     assert walk.repair_commands({}, empty=False) == (), "it was not asked"
     assert walk.repair_commands({}, empty=True) == all_of_them
+
+
+def test_a_long_chain_is_checked_in_parts_that_fit_in_a_reply() -> None:
+    walk, _ = start()
+    for _ in range(2 * CHECKED_MAX):
+        walk.read_replies([make_reply(rotation.make_successor(walk.trust))], NOW)
+        walk.adopt()
+    reads = [walk.keys_to_read(NOW, check=False)[1:] for _ in range(4)]
+    assert [len(keys) for keys in reads] == [CHECKED_MAX, CHECKED_MAX, 1, 0]
+    assert {one for keys in reads for one in keys} == set(map(key, range(1, 2 * CHECKED_MAX + 2)))

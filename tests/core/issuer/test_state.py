@@ -177,7 +177,9 @@ def test_a_newer_pinned_file_replaces_the_stored_document() -> None:
     made = IssuerState(THIRD, KEY.key_id, state)
     assert made.dirty
     after = decode(made.encode())
-    assert (after.trust, after.trusts) == (builders.trust_ref(THIRD), ())
+    assert after.trust == builders.trust_ref(THIRD)
+    assert after.trusts == (TRUST.raw.decode(), THIRD.raw.decode())
+    assert in_force(TRUST, after) == THIRD
 
 
 @pytest.mark.parametrize("pinned", [RIVAL, builders.make_trust(expires=NOW + 1), TRUST])
@@ -186,6 +188,7 @@ def test_a_pinned_file_that_contradicts_the_stored_document_is_an_error(pinned: 
     state = rotated()
     if pinned is TRUST:
         state = decode(IssuerState(SECOND, KEY.key_id, None).encode())
+        state = msgspec.structs.replace(state, trusts=())  # as earlier releases stored it
     with pytest.raises(ProtocolError) as caught:
         in_force(pinned, state)
     assert caught.value.reason is Reason.EQUIVOCATION
@@ -200,7 +203,8 @@ def test_state_without_trust_documents_can_be_read() -> None:
     assert (in_force(TRUST, state), fresh(state).epoch) == (TRUST, EPOCH)
 
 
-def test_the_number_of_stored_trust_documents_is_limited() -> None:
+def test_the_number_of_stored_trust_documents_is_limited(monkeypatch) -> None:
+    monkeypatch.setattr(issued, "DOCUMENTS_MAX", 8)
     made, before = fresh(), TRUST
     for _ in range(issued.DOCUMENTS_MAX + 3):
         after = rotation.make_successor(before)
