@@ -8,6 +8,7 @@
 Source: RFC 9457; RFC 9110 section 10.2.3.
 """
 
+import itertools
 import zlib
 from email.utils import formatdate
 from functools import lru_cache
@@ -23,14 +24,15 @@ from sidecar.proxy.http1.request_parser import METHODS
 RETRY_AFTER_S = 1
 RETRY_JITTER_S = 2
 RETRY_AFTER_MAX_S = 30
+_without_id = itertools.count()  # denials that are only counted take turns
 
 METHODS_HEADER = b"allow: " + b", ".join(sorted(METHODS)) + b"\r\n"
 
 
 def retry_after_s(decision_id: str | None) -> int:
     """Return the seconds after which a client should retry; the same for the same decision."""
-    jitter = zlib.crc32((decision_id or "").encode()) % RETRY_JITTER_S
-    return min(RETRY_AFTER_S + jitter, RETRY_AFTER_MAX_S)
+    number = zlib.crc32(decision_id.encode()) if decision_id else next(_without_id)
+    return min(RETRY_AFTER_S + number % RETRY_JITTER_S, RETRY_AFTER_MAX_S)
 
 
 def encode_response(

@@ -12,11 +12,11 @@ import re
 
 from sidecar.core.decision.gate import Decision, Denial, Exempt
 from sidecar.core.decision.snapshot import Snapshot
+from sidecar.core.log.record import MIRROR_ANNOTATION
 from sidecar.core.reason import Reason
 from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser
 
-ANNOTATION = "mirror"
-MARK = ((ANNOTATION, "true"),)
+MARK = ((MIRROR_ANNOTATION, "true"),)
 
 # The suffix stands before the port. Old releases of Envoy put it after the port.
 _SHADOW_HOST = re.compile(rb"(\r\n(?i:host):[ \t]*+[^\s]+)-shadow(?=(?::[0-9]{1,5})?[ \t]*+\r\n)")

@@ -115,7 +115,8 @@ def space_series(log: AuditFigures | None) -> Sequence[Counter | Gauge]:
     pruned = Gauge("epochgate_audit_pruned_records", "Records that were deleted from the log.")
     counted = Counter(
         "epochgate_audit_counted_denials_total",
-        "Denials that were only counted, because the audit log had no space.",
+        "Denials that were only counted, because denials had used their share of the audit log, or "
+        "the log had no space.",
     )
     if log is not None:
         ratio.set(log.disk_budget_bytes and log.disk_bytes / log.disk_budget_bytes)

@@ -262,7 +262,7 @@ AUDIT = [
            "percentunit", {"{{instance}}": worst("epochgate_audit_budget_used_ratio{$S}")}),
      graph("Disk space", "The largest logs.", "bytes",
            {"{{instance}}": worst("epochgate_audit_disk_bytes{$S}")}),
-     graph("Records", "Denials are only counted while a log has no space.", "ops",
+     graph("Records", "Denials are only counted beyond their share of a log's space.", "ops",
            {"written": rate("audit_records_total"),
             "denials that were only counted": rate("audit_counted_denials_total")})],
     [graph("Wait for a checkpoint", "Age of the oldest record that no signed checkpoint covers.",

@@ -83,6 +83,10 @@ def test_retry_after_differs_between_decisions_but_is_stable_for_each() -> None:
     assert waits == [retry_after_s(f"ab-{number}") for number in range(100)]
 
 
+def test_retry_after_also_differs_between_denials_without_a_decision_id() -> None:
+    assert {retry_after_s(None) for _ in range(10)} == {1, 2}
+
+
 def test_replies_to_head_and_options_have_no_body() -> None:
     for method in (b"HEAD", b"OPTIONS"):
         _, headers, body = split(

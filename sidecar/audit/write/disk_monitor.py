@@ -9,7 +9,8 @@
   gate stays closed until the prune is done, so that new records do not take this space.
 * While there is no space, the recorder only counts denials. The monitor has the count written when
   there is space again. Over the budget it also does so every `COUNT_PERIOD_MS`, which limits what a
-  crash can lose.
+  crash can lose, unless such records have taken so much space that their period is longer.
+* Each measurement sets the share of denials, and the monitor has their count written when due.
 """
 
 import asyncio
@@ -86,6 +87,8 @@ class DiskMonitor:
         # While the log is over its budget: the segment that it must start with, and by when.
         self._grace: tuple[int, float] | None = None
         self._holds_for_budget = self._holds_for_prune = False
+        if budget_bytes := settings.disk_budget_bytes:  # until the first measurement
+            recorder.share.limit(DiskUsage(0, budget_bytes), budget_bytes, settings.segment_bytes)
 
     async def run(self) -> None:
         """Measure until cancelled: periodically, for each new segment, and if the disk is full."""
@@ -116,12 +119,14 @@ class DiskMonitor:
         """Do one step of pruning, then measure, and place or lift the hold."""
         if self._pruner is not None:
             await self._pruner.run_step()
+            self._recorder.share.forget_pruned(self._pruner.log_start.boundary.segment)
         try:
             usage = await asyncio.to_thread(disk_usage.measure, self._settings.dir)
         except OSError:
             self._period_s = PERIOD_S
             return  # the journal reports errors of the disk itself
         settings, journal = self._settings, self._journal
+        self._recorder.share.limit(usage, settings.disk_budget_bytes, settings.segment_bytes)
         level = disk_usage.level_of(
             usage, settings.disk_budget_bytes, settings.segment_bytes,
             lacks_segment_space=journal.lacks_segment_space,
@@ -179,16 +184,20 @@ class DiskMonitor:
                 await asyncio.to_thread(_set_aside, path)
 
     def _record_counted_denials(self) -> None:
-        first_ms, now = self._recorder.denials.first_ms, self._clock()
-        if first_ms is None or self._journal.is_full:
+        if self._journal.is_full:
             return
-        if not holds.lacks_space(self._gate.snapshot) or now.wall - first_ms >= COUNT_PERIOD_MS:
-            self._recorder.record_counted_denials(now)
+        recorder, now = self._recorder, self._clock()
+        may_write, first_ms = recorder.share.may_write_count(now), recorder.denials.first_ms
+        if may_write:
+            recorder.record_count(recorder.share.counter, now)
+        is_due = may_write and first_ms is not None and now.wall - first_ms >= COUNT_PERIOD_MS
+        if is_due or not holds.lacks_space(self._gate.snapshot):
+            recorder.record_count(recorder.denials, now)
 
     def _report(self, level: Level, usage: DiskUsage) -> None:
         self._sequencer.space = Space(
             used_bytes=usage.used_bytes, is_low=level is not Level.ENOUGH,
-            is_full=level is Level.FULL, counted_denials=self._recorder.denials.total,
+            is_full=level is Level.FULL, counted_denials=self._recorder.counted_denials,
             pruned_records=0 if self._pruner is None else self._pruner.log_start.pruned,
         )  # fmt: skip
         now_s = self._now_s()

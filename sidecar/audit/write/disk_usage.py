@@ -76,6 +76,12 @@ def measure(folder: Path) -> DiskUsage:
     return DiskUsage(used, file_system.f_bavail * file_system.f_frsize)
 
 
+def capacity_bytes(usage: DiskUsage, budget_bytes: int) -> int:
+    """Return the size that a log can reach: its budget, or the room on its disk if that is less."""
+    room_bytes = usage.used_bytes + usage.free_bytes
+    return min(budget_bytes or room_bytes, room_bytes)
+
+
 def level_of(
     usage: DiskUsage, budget_bytes: int, segment_bytes: int, *, lacks_segment_space: bool
 ) -> Level:
@@ -89,8 +95,7 @@ def level_of(
     """
     if budget_bytes and usage.used_bytes >= budget_bytes:
         return Level.FULL
-    room_bytes = usage.used_bytes + usage.free_bytes
-    if usage.used_bytes * 100 >= min(budget_bytes or room_bytes, room_bytes) * LOW_PERCENT:
+    if usage.used_bytes * 100 >= capacity_bytes(usage, budget_bytes) * LOW_PERCENT:
         return Level.LOW
     if lacks_segment_space or usage.free_bytes < SEGMENTS_LEFT * segment_bytes:
         return Level.LOW

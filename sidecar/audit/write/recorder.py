@@ -7,7 +7,8 @@ This is the only part of the audit log on the hot path.
   forwarded.
 * While the disk is full, nothing is permitted. The outcomes of earlier permits wait in memory, in
   their order in the log, and are written once there is room.
-* While the log has no space, denials are only counted, and their clients get no decision ID.
+* While the log has no space, and beyond their share of the space (`denial_share.py`), denials are
+  only counted, and their clients get no decision ID. Each permit has a record of its own.
 * The query, bodies and headers are never recorded, except the trace ID, the requested model, and
   the headers that the signed policy lists or turns into annotations. A path is truncated, and its
   non-ASCII bytes are written as `\xNN`, so that a record cannot send control sequences to a
@@ -22,13 +23,15 @@ from collections.abc import Callable, Mapping
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from sidecar.audit.format import counted_denials
+from sidecar.audit.format.counted_denials import TYPE as COUNT_TYPE
+from sidecar.audit.format.counted_denials import DenialCounter
 from sidecar.audit.write.annotations import (
     NO_POLICY_FIELDS,
     PolicyFields,
     policy_fields,
     with_problem,
 )
+from sidecar.audit.write.denial_share import DenialShare
 from sidecar.audit.write.holds import DISK_FULL, UNWRITABLE, lacks_space
 from sidecar.audit.write.journal import Journal
 from sidecar.core import canonical
@@ -62,6 +65,11 @@ TRACE_ID_MAX = 64  # characters; a W3C trace ID has 32
 RequestFields = tuple[dict[str, str] | UnsetType, str | None, str | UnsetType]
 NO_REQUEST_FIELDS: RequestFields = (UNSET, None, UNSET)
 
+# Denials that were counted before one of these records are written before it, so that a reader
+# finds them under the halt, the state and the epoch that caused them.
+_ENDS_COUNT = frozenset({"epoch", "halt", "transition"})
+_MIRROR_MARK = (record.MIRROR_ANNOTATION, "true")
+
 _encode = msgspec.json.Encoder().encode
 _path_max = record.PATH_MAX_BYTES
 _MODEL_PATHS = requested_model.MODEL_PATHS
@@ -81,6 +89,8 @@ class Recorder:
 
     Attributes:
         denials: Counts the denials while the log has no space.
+        share: Limits the records of denials, and counts the denials beyond that limit.
+        state_bytes: Size of the records that this process has written about no request.
 
     Raises:
         ProtocolError: the boot ID or the instance name is not valid in a record.
@@ -89,7 +99,8 @@ class Recorder:
     __slots__ = (
         "_beat", "_boot", "_call_soon", "_digest_key", "_epoch", "_instance", "_is_write_scheduled",
         "_journal", "_lacks_space", "_place_hold", "_policy_sha", "_reads_parents", "_receipts",
-        "_recording", "_records_model", "_rollout", "_snapshot", "_trust", "denials",
+        "_recording", "_records_model", "_rollout", "_snapshot", "_trust", "denials", "share",
+        "state_bytes",
     )  # fmt: skip
 
     def __init__(
@@ -112,7 +123,9 @@ class Recorder:
         self._cache_snapshot(CLOSED)
         self._call_soon = call_soon
         self._is_write_scheduled = False
-        self.denials = counted_denials.DenialCounter()
+        self.denials = DenialCounter()
+        self.share = DenialShare({} if journal.recovery is None else journal.recovery.denial_bytes)
+        self.state_bytes = 0
         # Fail now if these values are invalid, not when the journal is read.
         record.check_names(boot_id, instance)
 
@@ -137,8 +150,7 @@ class Recorder:
         snapshot = decision.snapshot
         if snapshot is not self._snapshot:
             self._cache_snapshot(snapshot)
-        if self._lacks_space and isinstance(decision, Denial):
-            self.denials.add(decision.reason.code, now.wall)
+        if isinstance(decision, Denial) and not self._admit(decision, head, now):
             return None
         journal, seq = self._journal, self._journal.seq
         decision_id = record.decision_id(self._boot, seq)
@@ -169,12 +181,22 @@ class Recorder:
                 v=1,
             )
         )  # fmt: skip
+        if route is None and not _is_mirrored(head):
+            self.share.add_record(journal.segment_number, len(line) + 1)
         if recording.receipts:
             self._receipts[decision_id] = leaf_hash(line)
         if self._append(line):
             return decision_id
         self._handle_unwritten(decision_id, line, denied=route is None)
         return None
+
+    def _admit(self, denial: Denial, head: RequestHead | None, now: Now) -> bool:
+        """Return whether a denial gets a record. If it does not, count it."""
+        code, rule = denial.reason.code, None if denial.rule is None else denial.rule.name
+        if self._lacks_space:
+            self.denials.add(code, now.wall, rule)
+            return False
+        return _is_mirrored(head) or self.share.admit(code, rule, now)
 
     def _annotations(self, verdict: PolicyVerdict | None, head: RequestHead | None) -> PolicyFields:
         model, header = "", self._snapshot.routes.model_header
@@ -195,10 +217,25 @@ class Recorder:
         else:
             self._close_gate()
 
+    @property
+    def counted_denials(self) -> int:
+        """Return the number of denials of this process that got no record of their own."""
+        return self.denials.total + self.share.counter.total
+
     def record_counted_denials(self, now: Now) -> None:
-        """Write one record for the denials that were only counted, if there are any."""
-        if (detail := self.denials.take_detail()) is not None:
-            self.record_state_change(counted_denials.TYPE, detail, now)
+        """Write the numbers of all denials that were only counted, if there are any."""
+        self.record_count(self.share.counter, now)
+        self.record_count(self.denials, now)
+
+    def record_count(self, counter: DenialCounter, now: Now) -> None:
+        """Write one record for the denials of one counter, if there are any."""
+        if (detail := counter.take_detail()) is not None:
+            line = self._encode_state_change(COUNT_TYPE, detail, now.wall)
+            self.share.add_count(self._journal.segment_number, len(line) + 1, now)
+            # After an error, the sequencer or the next record closes the gate. Doing it here would
+            # record that change before the one which has ended this count.
+            if not self._append(line) and self._journal.is_full:
+                self._journal.defer(line)
 
     def receipt(self, decision_id: str) -> bytes:
         """Return and forget a receipt, with which a client can check that the log has a record.
@@ -280,9 +317,13 @@ class Recorder:
             ProtocolError: the detail is NONCANONICAL or OVERSIZE and could never be read back.
                 Nothing was written.
         """
+        if type in _ENDS_COUNT and self.share.has_room_for_count:
+            self.record_count(self.share.counter, now)
         line = self._encode_state_change(type, detail, now.wall)
         if len(line) > record.MAX_BYTES:
             raise ProtocolError(Reason.OVERSIZE, f"{type} record of {len(line)} bytes")
+        if "decision_id" not in detail:
+            self.state_bytes += len(line) + 1
         return self._append(line) or self._defer_until_room(line)
 
     def _encode_state_change(
@@ -371,6 +412,11 @@ def _route_and_reason(decision: Permit | Denial) -> tuple[Route | None, Reason |
     if isinstance(decision, Permit):
         return decision.route, decision.observed
     return None, decision.reason
+
+
+def _is_mirrored(head: RequestHead | None) -> bool:
+    # A mirror forwards nothing. All its decisions are denials, and they may take the whole log.
+    return head is not None and _MIRROR_MARK in head.annotations
 
 
 def _listed_headers(head: RequestHead, names: tuple[bytes, ...]) -> dict[str, str]:

@@ -12,14 +12,15 @@
 Each start reads the whole journal once, which takes a few microseconds per record.
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints, log_start, segments
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.audit.format.log_start import UNPRUNED, LogStart, SegmentBoundary
 from sidecar.audit.format.segments import TornWrite
+from sidecar.audit.write.denial_share import DenialBytes
 from sidecar.core import canonical
 from sidecar.core.instant import Now
 from sidecar.core.log.checkpoint import Checkpoint
@@ -41,6 +42,7 @@ class Recovery:
             before an empty last one.
         start: Where the log starts.
         boundaries: The start of each segment, in order.
+        denial_bytes: The space that denials take, by segment number.
     """
 
     chain: HashChain
@@ -50,6 +52,7 @@ class Recovery:
     torn_write: TornWrite | None
     start: LogStart = UNPRUNED
     boundaries: tuple[SegmentBoundary, ...] = ()
+    denial_bytes: Mapping[int, DenialBytes] = field(default_factory=dict)
 
 
 def read_journal(folder: Path, key: NoteKey) -> Recovery:
@@ -69,18 +72,22 @@ def read_journal(folder: Path, key: NoteKey) -> Recovery:
     _check_coverage(start, checkpoint, paths)
     chain, offset, torn_write = HashChain(start.boundary), 0, None
     boundaries: list[SegmentBoundary] = []
+    denial_bytes = {segments.number_of(path): DenialBytes() for path in paths}
     for path in paths:
         if torn_write is not None and path.stat().st_size:
             raise _chain_break(f"{torn_write.path.name} ends within a record and is not the last")
         boundaries.append(chain.boundary(segments.number_of(path)))
-        offset, segment_torn_write = _read_segment(path, chain, checkpoint, start)
+        denials = denial_bytes[segments.number_of(path)]
+        offset, segment_torn_write = _read_segment(path, chain, checkpoint, start, denials)
         torn_write = torn_write or segment_torn_write
     if checkpoint is not None and chain.tree.size < checkpoint.size:
         raise _chain_break(
             f"{chain.tree.size} records, but the checkpoint covers {checkpoint.size}"
         )
     number = boundaries[-1].segment if boundaries else -1
-    return Recovery(chain, checkpoint, number, offset, torn_write, start, tuple(boundaries))
+    return Recovery(
+        chain, checkpoint, number, offset, torn_write, start, tuple(boundaries), denial_bytes
+    )
 
 
 def recovered_record(
@@ -128,7 +135,11 @@ def _read_checkpoint(folder: Path, key: NoteKey) -> Checkpoint | None:
 
 
 def _read_segment(
-    path: Path, chain: HashChain, checkpoint: Checkpoint | None, start: LogStart
+    path: Path,
+    chain: HashChain,
+    checkpoint: Checkpoint | None,
+    start: LogStart,
+    denials: DenialBytes,
 ) -> tuple[int, TornWrite | None]:
     signed_size = 0 if checkpoint is None else checkpoint.size
     offset = 0
@@ -146,6 +157,7 @@ def _read_segment(
         else:
             _append_checked(chain, line[:-1], position)
         offset += len(line)
+        denials.add_line(line)
         if (
             checkpoint is not None
             and chain.tree.size == signed_size

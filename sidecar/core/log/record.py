@@ -36,6 +36,7 @@ MAX_BYTES = 60_000  # bytes; below the 65,535 of a C2SP entry bundle
 PATH_MAX_BYTES = 512  # longer paths are truncated in the record; the request is not changed
 FIRST_PREV = "0" * 64
 AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
+MIRROR_ANNOTATION = "mirror"  # the request was a copy, so the decision affected no client
 MODEL_ANNOTATION = "requested-model"  # the model that the request asked for, if the gate knows it
 WEBSOCKET_ANNOTATION = "websocket-handshake"  # the request asked the sidecar for a WebSocket
 TEST_ANNOTATION = "test-request"  # the client says that the request is a test, and of which tool

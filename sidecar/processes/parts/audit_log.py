@@ -88,17 +88,21 @@ class AuditLog:
     problems: tuple[str, ...]
     key_counters: Mapping[str, int]
     checkpoint_news: News = field(default_factory=News)
+    _watchers: list["asyncio.Task[None]"] = field(default_factory=list, init=False)
 
     async def run(self) -> None:
         """Work until `finish` is called, then write the last checkpoint."""
         self.sequencer.on_checkpoint = self.checkpoint_news.announce
         async with asyncio.TaskGroup() as tasks:
-            watchers = [tasks.create_task(monitor.run()) for monitor in (self.lag, self.monitor)]
+            self._watchers.extend(tasks.create_task(one.run()) for one in (self.lag, self.monitor))
             try:
                 await self.sequencer.run()
             finally:
-                for task in watchers:
-                    task.cancel()
+                self._cancel_watchers()
+
+    def _cancel_watchers(self) -> None:
+        while self._watchers:
+            self._watchers.pop().cancel()
 
     def state(self) -> dict[str, int]:
         """Return the figures for /v1/state."""
@@ -110,11 +114,12 @@ class AuditLog:
             "pruned": 0 if self.pruner is None else self.pruner.log_start.pruned,
             "disk_bytes": gauges.disk_bytes, "disk_budget_bytes": gauges.disk_budget_bytes,
             "low_space_logs": int(gauges.space.is_low), "full_logs": int(gauges.space.is_full),
-            "counted_denials": self.recorder.denials.total,
+            "counted_denials": self.recorder.counted_denials,
         }  # fmt: skip
 
     def finish(self) -> None:
         """Write the last record, and let `run` return."""
+        self._cancel_watchers()  # the pruner could write a record after the last one
         self.recorder.record_counted_denials(clock.now())
         self.recorder.record_state_change("stop", {}, clock.now())
         self.sequencer.stop()

@@ -261,6 +261,38 @@ async def test_the_count_is_also_written_from_time_to_time_and_at_the_end(tmp_pa
     assert [gap["denied"] for gap in rig.records("gap")] == [{"EG708": 1}, {"EG708": 2}]
 
 
+async def test_the_count_beyond_the_share_is_written_soon_and_pruning_ends_it(tmp_path):
+    async with running(tmp_path, sinks=()) as rig:
+        await rig.settle()
+        while rig.deny(Reason.POLICY_DENY):
+            await asyncio.sleep(0)
+        await rig.settle()
+        assert [(gap["cause"], gap["denied"]) for gap in rig.records("gap")] == [
+            ("share", {"EG204": 1})
+        ]
+        await rig.write(lambda: rig.log.journal.segment_number > 2)
+        early_prune.request_path(tmp_path, rig.log.sequencer.boundaries[-1].prev).touch()
+        await rig.settle()
+        assert all(rig.deny(Reason.POLICY_DENY) for _ in range(10))
+
+
+async def test_a_prune_that_is_being_planned_adds_no_record_after_the_stop(tmp_path, monkeypatch):
+    rig, loop = Rig(tmp_path / "audit", tmp_path), asyncio.get_running_loop()
+
+    def stop_meanwhile(*_):
+        loop.call_soon_threadsafe(rig.log.finish)
+        return {}
+
+    monkeypatch.setattr(early_prune.EarlyPruning, "describe_copies", stop_meanwhile)
+    async with asyncio.timeout(30):
+        writing = asyncio.create_task(rig.log.run())
+        await rig.fill(0.8)
+        rig.confirm(COPY)
+        await writing
+    rig.log.journal.close()
+    assert json.loads(list(segments.lines(rig.folder))[-1])["type"] == "stop"
+
+
 async def test_a_request_does_not_remove_what_a_required_sink_lacks(tmp_path):
     async with running(tmp_path, sinks=(REQUIRED,), retention_ms=0) as rig:
         await rig.fill(0.5)

@@ -8,10 +8,9 @@ from enum import Enum
 from functools import lru_cache
 from typing import NamedTuple
 
-from sidecar.core.log.record import DecisionRecord
+from sidecar.core.log.record import MIRROR_ANNOTATION, DecisionRecord
 from sidecar.core.reason import Reason
 from sidecar.explain.replay.flips import EXAMPLES, GROUPS_MAX
-from sidecar.proxy import mirror
 
 OTHER_PATHS = "(other paths)"
 PATH_MAX = 120  # characters
@@ -101,7 +100,7 @@ class Denials:
         if record.reason in (None, Reason.MIRROR_ONLY.code):
             finding = Finding(Result.PERMITTED)
         else:
-            is_trial = record.decision == "permit" or mirror.ANNOTATION in (
+            is_trial = record.decision == "permit" or MIRROR_ANNOTATION in (
                 record.annotations or ()
             )
             result = Result.WOULD_DENY if is_trial else Result.DENIED
