@@ -32,7 +32,7 @@ _LOG_KINDS: dict[str, FindingKind] = {
 # For each kind of change: its finding, and the text for the number of such changes.
 _CHANGES: dict[ChangeKind, tuple[FindingKind, FindingLevel, str]] = {
     "conflict": ("conflict", "fault", "Sidecars found contradictory signed objects {}."),
-    "gap": ("gap", "warning", "Sidecars could not write records completely {}."),
+    "gap": ("gap", "warning", "Sidecars only counted denials, or lost an unfinished record, {}."),
     "containment": ("containment", "warning", "Gates closed because a validation failed {}."),
     "settings": ("settings-change", "note", "The settings of a sidecar changed {}."),
     "code": ("settings-change", "note", "The code of a sidecar changed {}."),

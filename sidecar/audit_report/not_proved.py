@@ -61,8 +61,8 @@ _UNCHECKED: tuple[tuple[str, Callable[[VerificationReport], int], str], ...] = (
      "No outcome follows {} of a permit, in the whole logs. The request was still running, or its "
      "process ended first."),
     ("Denials without a record", lambda one: one.counted_denials,
-     "Because a log had no space, {} of a denial could not be written, in the whole logs. The "
-     "sidecars only counted them."),
+     "Because denials had used their share of a log, or a log had no space, {} of a denial could "
+     "not be written, in the whole logs. The sidecars only counted them."),
 )  # fmt: skip
 
 

@@ -13,7 +13,7 @@
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -37,7 +37,7 @@ PROGRESS_RECORDS = 50_000
 MODELS_MAX = 10_000  # clients choose the names, so their number has no other limit
 # four buckets between powers of two, so a duration is shown at most a quarter too high
 PART_BITS = 2
-_GAP_END = f'"type":"{counted_denials.TYPE}","v":1}}\n'.encode()
+_GAP_END = counted_denials.LINE_END
 _OUTCOME_END = b'"type":"outcome","v":1}\n'
 
 Progress = Callable[[int, int], None]  # number of records and bytes so far
@@ -141,6 +141,15 @@ class RecordFilter:
             return False
         return all(getattr(record, name, None) == value for name, value in fields.items())
 
+    def count_unsearchable(self, record: Record) -> int:
+        """Return how many denials a record counts that lack only the fields to match."""
+        by_counts = replace(self, trace=None, parent=None)
+        needs_request = self.subjects or self.tenants or self.model is not None or self.is_test
+        if (by_counts == self and not needs_request) or not by_counts.matches(record):
+            return 0
+        denials = counted_denials.denials_in(record)
+        return sum(count for code, count in denials.items() if self.reason in (None, code))
+
     def _matches_order(self, record: Record) -> bool:
         if self.action is None and self.order is None:
             return True
@@ -201,6 +210,9 @@ class Stats:
         decisions: Number of decisions by decision, reason and route; reason and route may be empty.
         ended: Number of requests by outcome.
         counted_denials: Denials without a record of their own; `decisions` and `ended` have them.
+        counted_by_rule: The same denials by reason and rule; the rule may be empty.
+        beyond_share: Those of them that were counted because denials had used their share.
+        unsearchable: Counted denials that might match, had they a record with the wanted fields.
         observed: Permits that were let through only because of observe mode.
         models: Number of decisions by requested model, for the first `MODELS_MAX` names.
         other_models: Decisions that name a further model.
@@ -216,6 +228,9 @@ class Stats:
     decisions: Counter[tuple[str, str, str]] = field(default_factory=Counter)
     ended: Counter[str] = field(default_factory=Counter)
     counted_denials: int = 0
+    counted_by_rule: Counter[tuple[str, str]] = field(default_factory=Counter)
+    beyond_share: int = 0
+    unsearchable: int = 0
     observed: int = 0
     models: Counter[str] = field(default_factory=Counter)
     other_models: int = 0
@@ -241,11 +256,17 @@ class Stats:
             self.ended[record.outcome] += 1
             if not record.is_delegated:
                 self.buckets[_bucket(record.dur_us)] += 1
-        for code, count in counted_denials.denials_in(record).items():
+        else:
+            self._add_counted_denials(record, reason)
+
+    def _add_counted_denials(self, record: StateChangeRecord, reason: str | None) -> None:
+        for (code, rule), count in counted_denials.denials_by_rule(record).items():
             if reason in (None, code):
                 self.decisions["deny", code, ""] += count
                 self.ended["deny"] += count
                 self.counted_denials += count
+                self.counted_by_rule[code, rule] += count
+                self.beyond_share += count * counted_denials.is_beyond_share(record)
 
     def _add_request(self, decision: DecisionRecord) -> None:
         self.observed += decision.is_observed
@@ -286,7 +307,7 @@ def search(
         folder: Folder of the journal; it may be in use.
         record_filter: The conditions.
         progress: Called from time to time.
-        stats: Counts the lines that are no valid records.
+        stats: Counts the lines that are no valid records, and the denials that can't be searched.
 
     Raises:
         ProtocolError: a segment is missing.
@@ -301,9 +322,11 @@ def search(
         if not line.endswith(b"\n"):
             continue  # the record that is being written has no newline yet
         if selected is not None:
-            if not selected.may_contain(line):
-                continue
-        elif not all(word in line for word in required_text) and not line.endswith(_GAP_END):
+            may_match = selected.may_contain(line)
+        else:
+            may_match = all(word in line for word in required_text)
+        is_gap = line.endswith(_GAP_END)
+        if not (may_match or is_gap):
             continue
         try:
             parsed = record.parse(line[:-1])
@@ -311,6 +334,8 @@ def search(
             if stats is not None:
                 stats.unreadable += 1
             continue
+        if is_gap and stats is not None:
+            stats.unsearchable += record_filter.count_unsearchable(parsed)
         if (selected is None or selected.take(parsed)) and record_filter.matches(parsed):
             yield line[:-1], parsed
 

@@ -6,7 +6,7 @@ setup of each instance is therefore compared with that of the instances of its s
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import msgspec
 
@@ -22,6 +22,8 @@ from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.trust_body import TrustBody
 
 CHANGES_MAX = 200  # listed changes of each kind; the earliest are kept
+JOINED_MS = 3_600_000  # counts of denials with a shorter pause between them are one change
+RULES_NAMED = 10  # the most frequent pairs of reason and rule in the text of such a change
 
 _WHAT: dict[Kind, str] = {"settings": "settings", "code": "code", "model": "model files"}
 
@@ -45,6 +47,32 @@ class _Measured:
     is_first: bool
 
 
+@dataclass(slots=True)
+class _Gap:
+    """Consecutive records that count denials for the same cause."""
+
+    first: Change
+    is_beyond_share: bool
+    until_ms: int | None = None
+    denials: Counter[tuple[str, str]] = field(default_factory=Counter)
+
+    def change(self) -> Change:
+        cause = (
+            "Denials had used their share of the log's space. Each permit still got its record."
+            if self.is_beyond_share else "The log had no space."
+        )  # fmt: skip
+        named = self.denials.most_common(RULES_NAMED)
+        parts = [
+            f"{count:,} for {reason_text(code)}" + (f" by the rule {rule}" if rule else "")
+            for (code, rule), count in named
+        ]
+        if rest := self.denials.total() - sum(count for _, count in named):
+            parts.append(f"{rest:,} for other reasons or rules")
+        total = counted(self.denials.total(), "denial")
+        text = f"{cause} The sidecar only counted {total}" + f": {', '.join(parts)}" * bool(parts)
+        return msgspec.structs.replace(self.first, until_ms=self.until_ms, text=f"{text}.")
+
+
 class Collector:
     """Reads the records of state changes. It needs no decisions and no outcomes."""
 
@@ -58,11 +86,13 @@ class Collector:
         self._known_setups: dict[frozenset[tuple[str, str | None]], Setup] = {}
         self._containment: Change | None = None
         self._causes: list[str] = []  # of this containment
+        self._gap: _Gap | None = None
         self.begin_log("")
 
     def begin_log(self, name: str) -> None:
         """Begin the next log."""
         self._end_containment(None)
+        self._end_gap()
         self._log = name
         self._setup: Setup = {}
         self._last_type: str | None = None
@@ -170,14 +200,27 @@ class Collector:
             self._store(msgspec.structs.replace(began, until_ms=until_ms, text=text))
 
     def _add_gap(self, record: StateChangeRecord) -> None:
-        count = sum(counted_denials.denials_in(record).values())
         first_ms, last_ms = record.detail.get("first_ms"), record.detail.get("last_ms")
-        text = f"The log had no space. The sidecar only counted {counted(count, 'denial')}."
-        change = self._change("gap", record, text)
+        change = self._change("gap", record, "")
         if type(first_ms) is int and type(last_ms) is int:
             change = msgspec.structs.replace(change, at_ms=first_ms, until_ms=last_ms)
-        if self._period.overlaps(change.at_ms, record.ts):
-            self._store(change)
+        if not self._period.overlaps(change.at_ms, record.ts):
+            return
+        gap, is_beyond_share = self._gap, counted_denials.is_beyond_share(record)
+        # A flood of denials has a record every few seconds.
+        if not (
+            gap is not None and gap.is_beyond_share and is_beyond_share
+            and change.at_ms - (gap.until_ms or 0) <= JOINED_MS
+        ):  # fmt: skip
+            self._end_gap()
+            gap = self._gap = _Gap(change, is_beyond_share)
+        gap.until_ms = change.until_ms
+        gap.denials += counted_denials.denials_by_rule(record)
+
+    def _end_gap(self) -> None:
+        gap, self._gap = self._gap, None
+        if gap is not None:
+            self._store(gap.change())
 
     def _add_trust(self, record: StateChangeRecord) -> None:
         version = record.detail.get("version")
@@ -212,6 +255,7 @@ class Collector:
     def section(self) -> Section:
         """Return the changes. Call it once, after the last record."""
         self._end_containment(None)
+        self._end_gap()
         for change in (*self._trust_changes(), *self._changes_between_instances()):
             self._keep(change)
         listed = [change for changes in self._changes.values() for change in _earliest(changes)]

@@ -207,8 +207,9 @@ class Collector:
             "the model, and versions before 0.3.0 never do.": without_model,
             "No subject is recorded for {}, so a search for a person cannot find them. The policy "
             "sets no audit.subject, or the header was missing or repeated.": total.without_subject,
-            "Only the reason is recorded for the denial of {}, because a log had no space. They "
-            "are listed without an epoch.": total.only_counted,
+            "Only the reason and the rule are recorded for the denial of {}, because denials had "
+            "used their share of a log, or a log had no space. They are listed without an epoch, "
+            "at the time when their number was recorded.": total.only_counted,
             "No outcome is recorded for {} with a permit. They were still running, or their "
             "process ended first; the service may have received them.": total.without_outcome,
         }

@@ -28,7 +28,7 @@ class Counts(msgspec.Struct, frozen=True, kw_only=True):
         permitted: Includes `observed`.
         observed: Requests that were let through only because of observe mode.
         denied: Includes `only_counted`.
-        only_counted: Denials without a record of their own, while a log had no space.
+        only_counted: Denials without a record of their own, for lack of space for denials.
         cut: The gate or the client ended the request.
         failed: The service or the sidecar failed.
         late: The request reached the service after the lease had expired.

@@ -9,7 +9,8 @@ _TERMS = (
     "The gates record when their settings, their code, the model files or the trust document "
     "change. During a *containment*, a gate denies all requests because it cannot confirm that it "
     "may serve. A *conflict* means that two signed statements contradict each other. In a *gap*, a "
-    "log had no space, and only counted the denials."
+    "gate only counted denials, because they had used their share of the log, or because the log "
+    "had no space. Each permit has its own record."
 )
 _TONES: dict[str, Tone] = {"conflict": "fault", "gap": "warning", "containment": "warning"}
 

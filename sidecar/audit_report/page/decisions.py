@@ -88,7 +88,7 @@ def _details(section: Section, numbers: LogNumbers) -> list[tuple[int, Tone, str
     ]  # fmt: skip
     rare: list[tuple[int, Tone, str, Content]] = [
         (total.only_counted, "warning", "only counted",
-         "Denied without a record of their own, while a log had no space."),
+         "Denied without a record of their own, because a log had no space for more denials."),
         (total.delegated, "plain", "delegated", "The gate decided, and another proxy forwarded."),
         (total.test_requests, "plain", "tests",
          "The client said that the request is a test. All counts include these requests."),

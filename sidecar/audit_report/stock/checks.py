@@ -328,7 +328,7 @@ class Audit:
             counts["sent"] += record["sent"]
         elif kind == "start":
             self.open = {}
-        elif kind == "gap" and is_of_period:  # denials while the log had no space
+        elif kind == "gap" and is_of_period:  # denials that were only counted
             for code, number in record["detail"].get("denied", {}).items():
                 self.counts[""].update(
                     dict.fromkeys(("requests", "denied", f"denied {code}"), number)

@@ -132,7 +132,7 @@ class LogReader:
             moment = Moment(first_ms, record.seq) if isinstance(first_ms, int) else moment
             for code, count in denials_in(record).items():
                 if code in STOP_CODES:
-                    self._add_denials(code, moment, count, None)
+                    self._add_denials(code, moment, count, record)
 
     def _add_order(self, order: RecordedOrder, moment: Moment) -> None:
         self._catalog.add_recorded(order)
@@ -185,15 +185,22 @@ class LogReader:
             if has_ended or (self._is_worker and not stop.is_partial):
                 progress.resumed = moment
 
-    def _add_denials(
-        self, code: str, moment: Moment, count: int, denial: DecisionRecord | None
-    ) -> None:
+    def _add_denials(self, code: str, moment: Moment, count: int, record: Record) -> None:
+        denial, until_ms = record if type(record) is DecisionRecord else None, record.ts
         possible = [
             progress
             for progress in self._open
             if code in progress.codes
             and (denial is None or progress.stop.covers(denial) is not False)
         ]
+        if denial is None and not possible:
+            # A worker can write its count long after a partial halt has ended.
+            possible = [
+                progress
+                for progress in self._all.values()
+                if code in progress.codes and progress.stop.began_at <= until_ms
+                and (progress.stop.ended_at or until_ms) + CLEAR_DELAY_MAX_MS >= moment.at
+            ]  # fmt: skip
         if len(possible) > 1:
             uncleared = [one for one in possible if one.cleared is None and one.resumed is None]
             possible = (

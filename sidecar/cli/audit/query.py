@@ -45,8 +45,8 @@ def query(context: click.Context, *, search: Search, limit: int | None, output: 
 
     LOGS are journals, exports, or folders that contain them. If you use several filters, such as
     --since and --decision, the command prints only records that match all filters. The records are
-    not verified. With `-o json`, each line is the record as it is stored. While a log has no space,
-    denials are only counted, in a record of the type gap.
+    not verified. With `-o json`, each line is the record as it is stored. Denials beyond their
+    share of a log, and while it has no space, are only counted, in records of the type gap.
 
     Exit status 1: no record matches. 65: a log was written with another digest key.
     """
@@ -153,11 +153,7 @@ def _print_stats(totals: Stats) -> None:
     ended = ", ".join(f"{count:,} {kind}" for kind, count in totals.ended.items() if count)
     if ended:
         console.print_text(f"ended: {ended}")
-    if totals.counted_denials:
-        console.print_text(
-            f"{totals.counted_denials:,} denials were only counted, because the log had no space"
-        )
-    for line in _describe_requests(totals):
+    for line in (*_describe_counted_denials(totals), *_describe_requests(totals)):
         console.print_text(line)
     if totals.buckets:
         console.print_text(f"permitted requests took: {_describe_durations(totals)}")
@@ -171,6 +167,17 @@ def _print_stats(totals: Stats) -> None:
         console.print_text(
             "also: " + ", ".join(f"{count:,} {kind}" for kind, count in others.items())
         )
+
+
+def _describe_counted_denials(totals: Stats) -> Iterator[str]:
+    for count, cause in (
+        (totals.beyond_share, "denials had used their share of the log's space"),
+        (totals.counted_denials - totals.beyond_share, "the log had no space"),
+    ):
+        if count:
+            yield f"{count:,} denials were only counted, because {cause}"
+    for (code, rule), count in totals.counted_by_rule.most_common():
+        yield f"  {count:,} {reason_name(code)}" + (f", rule {quote(rule)}" if rule else "")
 
 
 def _describe_requests(totals: Stats) -> Iterator[str]:
@@ -210,6 +217,11 @@ def _stats_json(totals: Stats) -> Mapping[str, object]:
             for (decision, reason, route), count in totals.decisions.most_common()
         ],
         "ended": dict(totals.ended), "counted_denials": totals.counted_denials,
+        "counted_beyond_share": totals.beyond_share,
+        "counted_by_rule": [
+            {"reason": code, "rule": rule or None, "count": count}
+            for (code, rule), count in totals.counted_by_rule.most_common()
+        ],
         "observed": totals.observed, "models": dict(totals.models.most_common()),
         "other_models": totals.other_models, "tests": dict(totals.tests),
         "without_subject": totals.without_subject, "not_recorded": NOT_RECORDED,

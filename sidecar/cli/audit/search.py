@@ -140,6 +140,12 @@ class Search:
         console.show_progress("")
         for check in self.key_checks:
             console.print_text(*check.notes(), err=True)
+        if totals.unsearchable:
+            console.print_text(
+                f"{totals.unsearchable:,} denials were only counted, so this search cannot find "
+                "them; list the counts with --type gap",
+                err=True,
+            )
         if totals.unreadable:
             problem = f"{totals.unreadable} lines are no records; see: audit verify"
             console.print_text(problem, err=True)

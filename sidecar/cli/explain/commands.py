@@ -60,6 +60,8 @@ def explain(
 
     NAME can also be a decision ID, which clients get in the header x-epochgate-decision-id. The
     command then reads from the audit log why this request failed. The records are not verified.
+    A denial that the log has only counted has no decision ID; `epochgate audit stats` lists such
+    denials by reason and rule.
 
     Exit status 1: no log contains the decision ID. If its record was pruned, the message says when,
     and where copies are.

@@ -1,9 +1,11 @@
 """What `epochgate explain` says about one request, or about the state of a running sidecar."""
 
+import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from sidecar.audit.format import counted_denials, segments
 from sidecar.audit.read import journal_set, query
 from sidecar.audit.read.query import RecordFilter
 from sidecar.cli import status
@@ -15,7 +17,7 @@ from sidecar.core.decision import problem_records
 from sidecar.core.decision.explanation import Explanation
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, StateChangeRecord
-from sidecar.core.reason import BY_CODE
+from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.explain.advice import ADVICE
 
 _ENDS = {
@@ -36,6 +38,7 @@ class Finding:
         code: The reason code, or None if nothing went wrong.
         noted: Cause, problem, address and advice on retries, by the names of their annotations.
         rule: The rule of the policy that decided, or None.
+        counted: Denials with the same reason and rule that the log has only counted.
     """
 
     subject: str
@@ -43,6 +46,7 @@ class Finding:
     code: str | None
     noted: Mapping[str, object]
     rule: str | None = None
+    counted: int = 0
 
     @property
     def explanation(self) -> Explanation | None:
@@ -65,6 +69,7 @@ class Finding:
             "cause": told.cause.code if told else None,
             "why": told.summary if told else self.code,
             "rule": self.rule,
+            "counted": self.counted,
             "address": self.noted.get(record.ADDRESS_ANNOTATION),
             "problem": self.noted.get(record.PROBLEM_ANNOTATION),
             "retryable": told.retryable if told else None,
@@ -76,9 +81,13 @@ class Finding:
         """Yield the finding as text."""
         values = self.as_json()
         values["retryable"] = {True: "yes", False: "no"}.get(values["retryable"])  # type: ignore[call-overload]
+        values["counted"] = self.counted and (
+            f"{self.counted:,} more with this reason and rule, without a record or a decision ID"
+        )
         labels = {
             "why": "Why", "rule": "Rule", "address": "Address", "problem": "Problem",
-            "retryable": "Retryable", "means": "Meaning", "check": "What to do",
+            "counted": "Counted", "retryable": "Retryable", "means": "Meaning",
+            "check": "What to do",
         }  # fmt: skip
         yield f"{self.subject}: {self.result}"
         rows = [f"{label:<12}{values[key]}" for key, label in labels.items() if values[key]]
@@ -116,7 +125,7 @@ def of_request(decision_id: str, folders: Sequence[Path]) -> Finding:
         found = [entry for _, entry in query.search(log, wanted, progress_reporter())]
         console.show_progress("")
         if found and isinstance(found[0], DecisionRecord):
-            return _of_records(found[0], found[1:])
+            return replace(_of_records(found[0], found[1:]), counted=_counted_like(found[0], log))
     if (fate := pruned_records.describe(decision_id, logs)) is not None:
         raise CliError(fate, 1)
     raise CliError(
@@ -124,6 +133,16 @@ def of_request(decision_id: str, folders: Sequence[Path]) -> Finding:
         "records only its own decisions, so give its audit folder with --audit",
         1,
     )
+
+
+def _counted_like(decision: DecisionRecord, log: Path) -> int:
+    """Return how many denials with the reason and the rule of a denial a log has only counted."""
+    kind, total = (decision.reason or "", decision.rule or ""), 0
+    for line in segments.lines(log) if decision.decision == "deny" else ():
+        if line.endswith(counted_denials.LINE_END):
+            with contextlib.suppress(ProtocolError):  # `audit verify` reports such a line
+                total += counted_denials.denials_by_rule(record.parse(line[:-1]))[kind]
+    return total
 
 
 def _of_records(decision: DecisionRecord, later: Sequence[Record]) -> Finding:

@@ -118,4 +118,4 @@ class Updater:
             if is_read and before.last_digest != after.first_prev:
                 yield f"{name} is damaged: its last records were changed or removed."
         if denials := sum(position.counted_denials for _, position in positions):
-            yield f"The log had no space, so it has only counted some denials ({denials:,})."
+            yield f"The log had no space for some denials, and has only counted them ({denials:,})."

@@ -79,6 +79,21 @@ def test_a_containment_that_began_before_the_period_is_listed_with_its_end():
     assert "EG102 (Lease has expired), EG801" in closed.text
 
 
+def test_the_counts_of_one_flood_of_denials_are_one_change_with_reasons_and_rules():
+    pod = Pod(NOWHERE)
+    detail = {"cause": "share", "denied": {"EG204": 5}, "rules": {"EG204": {"no-admin": 4}}}
+    for at in (10, 5000, 9000, 9001 + collector.JOINED_MS):
+        pod.add("gap", detail | {"first_ms": NOW + at, "last_ms": NOW + at}, at=at)
+    pod.add("gap", {"denied": {"EG708": 3}}, at=9002 + collector.JOINED_MS)
+    flood, later, full = changes_of(pod).changes
+    assert (flood.at_ms - NOW, flood.until_ms - NOW) == (10, 9000)
+    assert flood.text.startswith("Denials had used their share")
+    assert "only counted 15 denials: 12 for EG204" in flood.text
+    assert "by the rule no-admin, 3 for EG204" in flood.text
+    assert "only counted 5 denials" in later.text
+    assert full.text.startswith("The log had no space. The sidecar only counted 3 denials")
+
+
 def test_many_changes_of_one_kind_are_counted_and_do_not_displace_another_kind(monkeypatch):
     monkeypatch.setattr(collector, "CHANGES_MAX", 2)
     pod = Pod(NOWHERE)

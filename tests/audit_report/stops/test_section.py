@@ -264,6 +264,16 @@ def test_denials_that_were_only_counted_are_included(authority, pod):
     assert collect(authority.load(), pod).stops[0].counts.refused == 7
 
 
+def test_a_count_that_a_worker_wrote_long_after_a_partial_halt_belongs_to_it(authority, tmp_path):
+    worker = Sidecar(tmp_path, part="worker-0")
+    authority.clear(authority.halt(at=1000, scope=Scope("model", "big")), at=2000)
+    worker.serve(1010, 500_000)
+    worker.add("gap", {"denied": {"EG902": 7}, "first_ms": NOW + 1500}, at=600_000)
+    worker.add("gap", {"denied": {"EG902": 1}, "first_ms": NOW + 650_000}, at=700_000)
+    section = collect(authority.load(), worker)
+    assert (section.stops[0].counts.refused, section.refused) == (7, 8)
+
+
 def test_denials_without_a_known_order_are_counted_and_pointed_out(pod):
     pod.refuse("EG901", 1000)
     pod.add("halt", {"action": "halt", "scope": 5}, at=1000)

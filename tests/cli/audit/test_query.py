@@ -31,6 +31,27 @@ def call(*arguments: object) -> Result:
     return CliRunner().invoke(audit, [str(argument) for argument in arguments])
 
 
+def test_denials_that_were_only_counted_are_shown_by_cause_reason_and_rule(tmp_path: Path) -> None:
+    with closing(journals.open_journal(tmp_path)) as journal:
+        recorder = journals.make_recorder(journal, Gate())
+        for rule in ("no-admin", "no-admin", None):
+            recorder.share.counter.add("EG204", 1, rule)
+        recorder.denials.add("EG708", 1)
+        recorder.record_counted_denials(builders.now())
+    shown = call("stats", tmp_path).stdout
+    assert "3 denials were only counted, because denials had used their share" in shown
+    assert "1 denials were only counted, because the log had no space" in shown
+    assert "  2 EG204 policy-deny, rule no-admin\n  1 EG204 policy-deny\n" in shown
+    totals = json.loads(call("stats", tmp_path, "--reason", "EG204", "-o", "json").stdout)
+    assert totals["counted_by_rule"][0] == {"reason": "EG204", "rule": "no-admin", "count": 2}
+    assert totals["counted_beyond_share"] == totals["counted_denials"] == 3
+    found = call("query", tmp_path, "--reason", "EG204")
+    assert ("no-admin=2" in found.stdout, found.stderr) == (True, "")
+    for search, count in ((("--model", "m"), 4), (("--trace", "t", "--reason", "EG204"), 3)):
+        assert f"{count} denials were only counted, so" in call("query", tmp_path, *search).stderr
+    assert not call("query", tmp_path, "--model", "m", "--decision", "permit").stderr
+
+
 def test_query_prints_one_line_per_matching_record(folder: Path) -> None:
     done = call("query", folder, "--decision", "deny", "-n", 2)
     assert done.exit_code == 0

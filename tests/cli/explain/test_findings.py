@@ -49,6 +49,20 @@ def test_a_denial_is_explained_with_its_cause(tmp_path: Path) -> None:
     assert "epochgate epoch renew" in lines[-1]
 
 
+def test_a_denial_is_explained_with_the_number_of_those_that_were_only_counted(
+    tmp_path: Path,
+) -> None:
+    found = recorded(tmp_path, Denial(Reason.LEASE_EXPIRED, EXPIRED))
+    assert not any(line.startswith("Counted") for line in run(found, "--audit", tmp_path))
+    journal = journals.open_journal(tmp_path)
+    recorder = journals.make_recorder(journal, Gate())
+    for code in ("EG102", "EG102", "EG901"):
+        recorder.share.counter.add(code, 1)
+    recorder.record_counted_denials(LATER)
+    journal.close()
+    assert "Counted     2 more with this reason" in "".join(run(found, "--audit", tmp_path))
+
+
 def test_an_unreachable_upstream_is_explained_with_its_address(tmp_path: Path) -> None:
     problem = Problem("refused \x1b[2J", "[::1]:8000")
     found = recorded(tmp_path, Denial(Reason.UPSTREAM_UNREACHABLE, LIVE, problem=problem))

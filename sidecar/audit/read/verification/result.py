@@ -100,7 +100,7 @@ def summarize(start: LogStart, report: VerificationReport) -> None:
         report.unchecked.append(f"these {start.pruned} records: only their root is known")
     if report.counted_denials:
         report.unchecked.append(
-            f"{report.counted_denials} denials while the log had no space: they were only counted"
+            f"{report.counted_denials} denials without their own record: they were only counted"
         )
     if report.interrupted or report.running:
         report.unchecked.append(
