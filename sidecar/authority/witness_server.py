@@ -37,6 +37,7 @@ from sidecar.signer import Signer
 
 FOLDER = "witness"
 MS_PER_S = 1000
+PACK_PERIOD_S = 3600.0
 _TEXT = "text/plain"
 
 
@@ -87,7 +88,7 @@ class WitnessServer:
         self._clock = clock
         self._on_damaged = on_damaged
         self._logs: dict[str, WitnessedLog] = {}  # by the digest of the name
-        self._damaged: set[str] = set()
+        self._damaged: set[Path] = set()
         self._locks = WeakValueDictionary[str, asyncio.Lock]()
 
     def use_key(self, key: Signer) -> None:
@@ -102,6 +103,22 @@ class WitnessServer:
             web.get("/{log:[0-9a-f]{64}}/checkpoint", self._show_checkpoint),
         ]
 
+    async def run(self) -> None:
+        """Pack idle logs from time to time, until cancelled."""
+        while True:
+            await self.pack_idle_logs()
+            await asyncio.sleep(PACK_PERIOD_S)
+
+    async def pack_idle_logs(self) -> None:
+        """Free the places, the files and the memory of logs whose pods have probably gone."""
+        for name in await asyncio.to_thread(self._store.list_idle, self._clock().wall):
+            async with self._lock(name), self._lock(""):
+                self._logs.pop(name, None)
+                try:
+                    await asyncio.to_thread(self._store.pack, name)
+                except (ProtocolError, OSError) as error:
+                    self._report_damage(name, error)
+
     async def _add_checkpoint(self, request: web.Request) -> web.Response:
         try:
             submission = tlog_witness.parse_request(await request.read())
@@ -112,14 +129,12 @@ class WitnessServer:
 
     async def _handle_submission(self, submission: Submission) -> web.Response:
         origin, name = submission.checkpoint.origin, log_digest(submission.checkpoint.origin)
-        public = None if name in self._store.known_logs else self._find_key(origin)
-        if public is None and name not in self._store.known_logs:
-            return _refusal_response(Refusal(Status.UNKNOWN, "unknown log"))
         async with self._lock(name):
             try:
                 log = await self._load(name)
                 if log is None:
-                    assert public is not None, "the instance of a new log reports"
+                    if (public := self._find_key(origin)) is None:
+                        return _refusal_response(Refusal(Status.UNKNOWN, "unknown log"))
                     log = WitnessedLog(NoteKey(origin, public))
                 return await self._cosign_if_valid(submission, log)
             except (ProtocolError, OSError) as error:
@@ -129,12 +144,12 @@ class WitnessServer:
         refusal = tlog_witness.check_submission(submission, log.key, log.latest)
         if refusal is not None:
             return _refusal_response(refusal)
-        if log.latest is None and not await self._has_room(log.key.name):
+        name = log_digest(log.key.name)
+        if name not in self._store.known_logs and not await self._has_room(log.key.name):
             return web.Response(status=503, text="too many logs\n")
         signed = note.keep_signature(submission.note, log.key)
         line = self._sign_checkpoint(note.unverified_text(submission.note))
         updated = replace(log, note=(signed + line).encode(), latest=submission.checkpoint)
-        name = log_digest(log.key.name)
         self._logs.pop(name, None)  # if the write fails, the file is read again
         await asyncio.to_thread(self._store.save, updated)
         self._logs[name] = updated
@@ -151,28 +166,34 @@ class WitnessServer:
 
     async def _show_checkpoint(self, request: web.Request) -> web.Response:
         name = request.match_info["log"]
-        if name not in self._store.known_logs:
-            raise web.HTTPNotFound
         async with self._lock(name):
             try:
                 log = await self._load(name)
             except (ProtocolError, OSError) as error:
                 return self._damaged_response(name, error)
-        assert log is not None, "known"
+        if log is None:
+            raise web.HTTPNotFound
         return web.Response(body=log.note, content_type=_TEXT, charset="utf-8")
 
     def _lock(self, name: str) -> asyncio.Lock:
         return self._locks.setdefault(name, asyncio.Lock())
 
     async def _load(self, name: str) -> WitnessedLog | None:
-        if name in self._store.known_logs and name not in self._logs:
-            self._logs[name] = await asyncio.to_thread(self._store.load, name)
-        return self._logs.get(name)
+        log = self._logs.get(name) or await asyncio.to_thread(self._store.load, name)
+        if log is not None and name in self._store.known_logs:
+            self._logs[name] = log
+        return log
+
+    def _report_damage(self, name: str, error: Exception) -> None:
+        store = self._store
+        is_packed = name not in store.known_logs and isinstance(error, ProtocolError)
+        path = store.pack_path(name) if is_packed else store.path(name)
+        if path not in self._damaged:
+            self._damaged.add(path)
+            self._on_damaged(path, error)
 
     def _damaged_response(self, name: str, error: Exception) -> web.Response:
-        if name not in self._damaged:
-            self._damaged.add(name)
-            self._on_damaged(self._store.path(name), error)
+        self._report_damage(name, error)
         return web.Response(status=500, text="the record of this log cannot be used\n")
 
 

@@ -8,6 +8,9 @@ Rules:
   file. Starting again without it could cosign a second history.
 * If the files are deleted, the witness forgets the logs, and this cannot be detected. A witness
   that has lost its files needs a new key.
+* Pods come and go, so the checkpoint of a log that has been idle for a week moves into a pack, a
+  file in `idle/` that many logs share. It stays binding there, but no longer counts against the
+  limit. A damaged pack stops the logs whose digests begin with its name.
 * One service can take at most seven eighths of the room that the others leave, in number of logs
   and in space on the volume. A stolen pod can invent instances of its service, and must neither
   keep the new logs of other services out nor fill the volume of the authority.
@@ -29,6 +32,7 @@ from sidecar import atomic_file
 from sidecar.core import canonical
 from sidecar.core.canonical import Sha256, Strict, Text
 from sidecar.core.envelope import PublicKey
+from sidecar.core.instant import NS_PER_MS
 from sidecar.core.log import checkpoint, note
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
@@ -38,6 +42,9 @@ TYPE = "urn:epochgate:witnessed:v1"
 MAX_BYTES = 2 * note.MAX_BYTES
 LOGS_MAX = 65_536  # limits the disk usage if someone invents instances
 LOG_DISK_BYTES = 4 * atomic_file.MARGIN_BYTES  # a file and its spare, with their reserved space
+IDLE_MS = 7 * 24 * 3600 * 1000
+PACKS = "idle"
+PACK_LETTERS = 3  # of the digest of a log's name; a million logs make packs of about 150 KiB
 SHARE_FACTOR = 7  # a service may have this many logs for each one that there is still room for
 
 # `core/log/checkpoint.origin` makes these names. The suffixes for several processes are defined in
@@ -80,6 +87,19 @@ def _service(origin: str) -> str:
     return "" if match is None else match["service"]
 
 
+def _open(name: str, raw: bytes) -> WitnessedLog:
+    try:
+        body = canonical.load(raw.removesuffix(b"\n"), _File, MAX_BYTES)
+        key = NoteKey(body.origin, PublicKey(bytes.fromhex(body.public)))
+        signed = body.note.encode()
+        latest = checkpoint.parse(note.open_note(signed, {key.name: key}))
+    except ProtocolError as error:
+        raise ProtocolError(Reason.STATE_CORRUPT, error.detail) from None
+    if body.type != TYPE or latest.origin != body.origin or log_digest(body.origin) != name:
+        raise ProtocolError(Reason.STATE_CORRUPT, "is the file of another log")
+    return WitnessedLog(key, signed, latest)
+
+
 class WitnessStore:
     """The files of a witness.
 
@@ -87,7 +107,7 @@ class WitnessStore:
         folder: A folder for these files only, which is created if it is missing.
 
     Attributes:
-        known_logs: Digests of the names of all logs that have a file.
+        known_logs: Digests of the names of all logs that have a file of their own.
 
     Raises:
         OSError: the folder cannot be used.
@@ -123,27 +143,61 @@ class WitnessStore:
         """Return the path of a log's file, by the digest of the log's name."""
         return self._folder / f"{name}.json"
 
-    def load(self, name: str) -> WitnessedLog:
-        """Return the stored state of a log. This blocks, so call it outside the event loop.
+    def pack_path(self, name: str) -> Path:
+        """Return the path of the pack for a log, by the digest of the log's name."""
+        return self._folder / PACKS / name[:PACK_LETTERS]
+
+    def _read_pack(self, name: str) -> dict[str, bytes]:
+        """Return the logs in a pack. Its first line is the digest of the others."""
+        try:
+            digest, _, lines = self.pack_path(name).read_bytes().partition(b"\n")
+        except FileNotFoundError:
+            return {}
+        if digest != canonical.digest(lines).encode():
+            raise ProtocolError(Reason.STATE_CORRUPT, "the digest does not match")
+        pairs = (line.partition(b" ") for line in lines.splitlines(keepends=True))
+        return {digest.decode(): raw for digest, _, raw in pairs}
+
+    def list_idle(self, now_ms: int) -> list[str]:
+        """Return the known logs whose files are old enough for a pack. This blocks."""
+        idle = []
+        for name in list(self.known_logs):
+            with contextlib.suppress(OSError):  # the next request for this log reports it
+                if self.path(name).stat().st_mtime_ns // NS_PER_MS <= now_ms - IDLE_MS:
+                    idle.append(name)
+        return idle
+
+    def pack(self, name: str) -> None:
+        """Move a known log into its pack. This blocks, and must not run beside `has_room`.
+
+        Raises:
+            ProtocolError, OSError: the log keeps its file.
+        """
+        raw = self._read(name)
+        _open(name, raw)
+        logs = self._read_pack(name) | {name: raw.removesuffix(b"\n") + b"\n"}
+        lines = b"".join(b"%b %b" % (digest.encode(), line) for digest, line in logs.items())
+        (self._folder / PACKS).mkdir(mode=0o700, exist_ok=True)
+        atomic_file.sync_folder(self._folder)
+        atomic_file.replace(self.pack_path(name), canonical.digest(lines).encode() + b"\n" + lines)
+        self.path(name).with_suffix(".spare").unlink(missing_ok=True)
+        self.path(name).unlink()
+        self.known_logs.remove(name)
+        if name in self._services:
+            self._counts[self._services.pop(name)] -= 1
+
+    def load(self, name: str) -> WitnessedLog | None:
+        """Return the stored state of a log, or None. This blocks; call it outside the event loop.
 
         Args:
-            name: Digest of the log's name; one of `known_logs`.
+            name: Digest of the log's name.
 
         Raises:
             ProtocolError: STATE_CORRUPT.
             OSError: the file cannot be read.
         """
-        raw = self._read(name)
-        try:
-            body = canonical.load(raw.removesuffix(b"\n"), _File, MAX_BYTES)
-            key = NoteKey(body.origin, PublicKey(bytes.fromhex(body.public)))
-            signed = body.note.encode()
-            latest = checkpoint.parse(note.open_note(signed, {key.name: key}))
-        except ProtocolError as error:
-            raise ProtocolError(Reason.STATE_CORRUPT, error.detail) from None
-        if body.type != TYPE or latest.origin != body.origin or log_digest(body.origin) != name:
-            raise ProtocolError(Reason.STATE_CORRUPT, "is the file of another log")
-        return WitnessedLog(key, signed, latest)
+        raw = self._read(name) if name in self.known_logs else self._read_pack(name).get(name)
+        return None if raw is None else _open(name, raw)
 
     def save(self, log: WitnessedLog) -> None:
         """Store a checkpoint before it is cosigned.

@@ -3,7 +3,7 @@
 import asyncio
 import os
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from functools import partial
 from pathlib import Path
@@ -52,6 +52,8 @@ from sidecar.telemetry.logs import Log
 
 START_TIMEOUT_MS = 2_000  # for a peer, while no beat waits for it
 
+Job = Callable[[], Coroutine[None, None, None]]  # works until it is cancelled
+
 
 async def run_authority(path: Path) -> None:
     """Run one authority replica until SIGTERM.
@@ -93,14 +95,19 @@ async def run_authority(path: Path) -> None:
     await _check_roles(config, keys, driver.trust)
     files = [KeyFile(Role.BEAT, paths[Role.BEAT], keys[Role.BEAT], driver.offer_key)]
     routes: list[web.RouteDef] = []
+    jobs: list[Job] = []
     if Role.WITNESS in keys:
         witness = open_witness(config, keys[Role.WITNESS], driver, log)
         routes += witness.routes()
+        jobs.append(witness.run)
         files += [KeyFile(Role.WITNESS, paths[Role.WITNESS], keys[Role.WITNESS], witness.use_key)]
     if governance_log is not None:
         routes += governance_tiles.routes(governance_log.tiles)
         files += [KeyFile(Role.LOG, paths[Role.LOG], keys[Role.LOG], governance_log.use_key)]
-    await _serve(config, driver, governance_log, condition_log, files=files, routes=routes, log=log)
+    await _serve(
+        config, driver, governance_log, condition_log,
+        files=files, routes=routes, more_jobs=jobs, log=log,
+    )  # fmt: skip
     log.info(logs.STOPPED)
 
 
@@ -112,6 +119,7 @@ async def _serve(
     *,
     files: Sequence[KeyFile],
     routes: list[web.RouteDef],
+    more_jobs: Sequence[Job],
     log: Log,
 ) -> None:
     expiries = ExpiryWatch(
@@ -146,6 +154,7 @@ async def _serve(
                 archive.run(),
                 evidence.run(),
                 clock_check.watch(driver, clocks, config.beat.interval_ms, clock.now),
+                *(run() for run in more_jobs),
             )
         ]
         if governance_log is not None:

@@ -2,6 +2,7 @@
 
 import asyncio
 import hashlib
+import os
 from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -223,3 +224,51 @@ async def test_a_new_key_cosigns_and_the_stored_checkpoint_stays_binding(server)
     assert (await ask(server, body(0, 3)))[0] == 409
     line = (await ask(server, body(5, 9)))[1]
     assert cosignature.find_cosignatures(signed(9) + line, [key.public])[1]
+
+
+def make_idle(server: RunningWitness) -> None:
+    for file in server.folder.glob("*.json"):
+        os.utime(file, (0, 0))
+
+
+async def test_an_idle_log_gives_up_its_place_and_its_checkpoint_stays_binding(server, monkeypatch):
+    monkeypatch.setattr(witness_store, "LOGS_MAX", 1)
+    other = note.NoteKey("epochgate/test/other", SIGNER.public)
+    server.known[other.name] = other.public
+    text = Checkpoint(other.name, 0, head(0).root).text()
+    raw = note.assemble(text, other, SIGNER.sign(text.encode())).encode()
+    await ask(server, body(0, 5))
+    await server.witness.pack_idle_logs()
+    assert (await ask(server, asking.encode_request(0, [], raw)))[0] == 503
+    make_idle(server)
+    await server.witness.pack_idle_logs()
+    assert [path.name for path in server.folder.iterdir()] == ["idle"]
+    assert (await ask(server, asking.encode_request(0, [], raw)))[0] == 200
+    async with witnesses.serving(server.folder) as again:
+        assert (await ask(again, None, PATH))[1].startswith(signed(5))
+        assert (await ask(again, body(0, 9)))[:2] == (409, b"5\n")
+        assert (await ask(again, body(5, 9)))[0] == 503
+        monkeypatch.undo()
+        assert (await ask(again, body(5, 9)))[0] == 200
+        make_idle(again)
+        await again.witness.pack_idle_logs()
+        assert (await ask(again, body(5, 7)))[:2] == (409, b"9\n")
+
+
+async def test_a_damaged_pack_is_not_taken_for_an_unknown_log(server):
+    await ask(server, body(0, 5))
+    make_idle(server)
+    await server.witness.pack_idle_logs()
+    (pack,) = (server.folder / "idle").iterdir()
+    pack.write_bytes(pack.read_bytes().partition(b"\n")[0] + b"\n")
+    assert (await ask(server, body(0, 9)))[0] == 500
+    assert server.complaints[0].startswith(f"{pack.name}: EG405")
+
+
+async def test_a_damaged_file_is_not_packed(server):
+    await ask(server, body(0, 5))
+    (file,) = server.folder.glob("*.json")
+    file.write_bytes(b"damaged")
+    make_idle(server)
+    await server.witness.pack_idle_logs()
+    assert (file.read_bytes(), len(server.complaints)) == (b"damaged", 1)
