@@ -6,6 +6,7 @@ Rules:
   sidecars would accept the result.
 * A key that has no role any more is removed from the document, together with its floor.
 * A revoked key is removed from all roles and listed as revoked. It can never get a role again.
+* The list of revoked keys is shortened only if the document would otherwise be too large.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -14,12 +15,14 @@ import msgspec
 from msgspec import UNSET
 
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.core import envelope
+from sidecar.core import canonical, envelope
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.instant import WallMs
+from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Key, Revoked, Role, RoleKeys, TrustBody
 
 KEY_ID_LETTERS_MIN = 8  # digits of a key ID that a person must type
+DRAFT_MAX_BYTES = trust.MAX_BYTES - 2048  # the rest is for floors, which are added last
 
 
 def add_keys(
@@ -76,6 +79,25 @@ def revoke_key(body: TrustBody, key_id: KeyId, reason: str, at: WallMs) -> Trust
     return msgspec.structs.replace(
         body, revoked=(*body.revoked, Revoked(keyid=key_id, reason=reason, at=at))
     )
+
+
+def make_room(body: TrustBody, before: TrustBody) -> TrustBody:
+    """Shorten the revocations that `before` has already, until the document is small enough.
+
+    The oldest ones first lose their reasons, and are then left out. Earlier versions keep both. A
+    key that is left out has no role, so its signatures still do not count.
+    """
+    excess = len(canonical.dump(body)) - DRAFT_MAX_BYTES
+    known = {item.keyid for item in before.revoked}
+    old = [item for item in body.revoked if item.keyid in known]
+    new = [item for item in body.revoked if item.keyid not in known]
+    for at, item in enumerate(old):
+        if excess > 0:
+            old[at] = msgspec.structs.replace(item, reason="")
+            excess -= len(canonical.dump(item)) - len(canonical.dump(old[at]))
+    while excess > 0 and old:
+        excess -= len(canonical.dump(old.pop(0))) + len(",")
+    return msgspec.structs.replace(body, revoked=(*old, *new))
 
 
 def set_not_after(body: TrustBody, role: Role, not_after: int) -> TrustBody:

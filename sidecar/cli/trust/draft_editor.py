@@ -91,7 +91,8 @@ class DraftEditor:
         try:
             current = self.current
             out = self.out or Path(f"trust-{current.version + 1}.draft.json")
-            body, view = self._set_floors(edit(_open_draft(out, current, now).body, now), now)
+            edited = edit(_open_draft(out, current, now).body, now)
+            body, view = self._set_floors(_make_room(edited, current), now)
             change = Change(current, trust_draft.check(current, Draft(body, {})), view, now)
         except CeremonyError as error:
             raise CliError(f"trust: {error}", console.BAD_DATA) from None
@@ -235,6 +236,18 @@ def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
             err=True,
         )
     return draft
+
+
+def _make_room(body: TrustBody, current: Trust) -> TrustBody:
+    shorter = trust_edits.make_room(body, current.body)
+    if count := len(set(body.revoked) - set(shorter.revoked)):
+        console.print_text(
+            f"warning: the trust document is nearly full, so the draft shortens or leaves out the "
+            f"oldest revocations ({count}); their keys stay without a role, and version "
+            f"{current.version} lists them",
+            err=True,
+        )
+    return shorter
 
 
 def _epoch_mark(path: Path, current: Trust, now: WallMs) -> Mark:

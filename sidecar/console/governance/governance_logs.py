@@ -13,12 +13,13 @@ from typing import Literal
 import aiohttp
 
 from sidecar.audit.read.tlog_client import BUNDLE_MAX_BYTES, decompress
+from sidecar.authority.evidence import trust_chain
 from sidecar.authority.governance_tiles import PREFIX
 from sidecar.console.authorities import AuthorityStatus
 from sidecar.core.issuer.governance_history import LogCopy, open_checkpoint
 from sidecar.core.log import record, tiles
 from sidecar.core.log.record import StateChangeRecord
-from sidecar.core.objects.trust import LogHead, Role, Trust
+from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.sync.witness_client import open_session
 
@@ -63,8 +64,7 @@ class GovernanceLogs:
             why = "It has no governance log." if status.is_up else "It does not answer."
             return GovernanceLog(url, "unread", why)
         newest = documents[-1]
-        keys = {key: one for trust in documents for key, one in trust.keys[Role.LOG].items()}
-        usable = [public for key, public in keys.items() if key not in newest.revoked]
+        usable = trust_chain.log_keys(documents).values()
         try:
             copy, records = await self._copy(
                 url, note, open_checkpoint(note, newest.domain, usable)

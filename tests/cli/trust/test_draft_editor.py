@@ -5,11 +5,15 @@ from pathlib import Path
 
 import pytest
 from click.testing import CliRunner, Result
+from msgspec.structs import replace
 
 from sidecar import clock
+from sidecar import signer as signing
 from sidecar.authority.signing import peer_objects, trust_draft
 from sidecar.cli.main import epochgate
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE, VERIFICATION_FAILED
+from sidecar.core import canonical
+from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.sync.redis_client import Peer
 from tests import builders
@@ -178,3 +182,23 @@ def test_unreachable_peers_matter_only_if_they_are_given(fleet: Fleet) -> None:
     assert result.exit_code == UNAVAILABLE
     assert not out.exists()
     assert edit(fleet.folder, "set").exit_code == 0
+
+
+@pytest.mark.parametrize(("count", "reason"), [(540, ""), (90, "x" * 512)])
+def test_a_full_document_has_room_for_another_revocation(folder, count, reason):
+    body = trust.parse_unverified((folder / "trust.json").read_bytes())
+    old = [trust.Revoked(keyid=f"{n:064x}", reason=reason, at=body.issued_at) for n in range(count)]
+    while len(canonical.dump(replace(body, revoked=tuple(old)))) < trust.MAX_BYTES - 700:
+        old.append(trust.Revoked(keyid=f"{len(old):064x}", reason="", at=body.issued_at))
+    full = canonical.dump(replace(body, revoked=tuple(old)))
+    roots = builders.signers(Role.ROOT, 2)
+    (folder / "trust.json").write_bytes(signing.sign(trust.PAYLOAD_TYPE, full, *roots))
+    key, why = signer(Role.HALT, 2).key_id, "\N{EURO SIGN}" * 512
+    result = edit(folder, "revoke", key[:12], "--reason", why)
+    assert result.exit_code == 0, result.output
+    *kept, new = draft(folder).body.revoked
+    assert (new.keyid, new.reason, kept[-1]) == (key, why, old[-1])
+    assert "warning: the trust document is nearly full" in result.output
+    # Reasons are given up before revocations are.
+    assert (len(kept) == len(old)) == bool(reason)
+    assert ("revocation dropped" in result.output) != bool(reason)
