@@ -19,7 +19,7 @@ from sidecar.core import envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.objects.halt import Order, OrderSet
+from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 
@@ -60,12 +60,8 @@ async def repair_peers(
         trust = await peer_objects.find_newest_trust(peers, pinned, now)
     except CeremonyError as error:
         return Repair(results | {peer.id: f"{CANNOT_FOLLOW}: {error}" for peer in peers}, {})
-    reader = HoldingsReader(peers, trust, now)
-    await reader.read_trusts()
-    await reader.read_epochs(count_min)
-    missing = _plan(reader, await reader.read_orders(clears))
-    writer = _Writer(reader, missing)
-    await writer.write_all()
+    reader, missing = await plan_repair(peers, trust, now, clears=clears, count_min=count_min)
+    await _Writer(reader, missing).write_all()
     results |= reader.results
     copied = {peer: one for peer, one in missing.items() if results[peer] == OK}
     for peer, one in copied.items():
@@ -74,7 +70,15 @@ async def repair_peers(
     return Repair(results, copied)
 
 
-def _plan(reader: HoldingsReader, outdated: OrderSet) -> dict[str, MissingLinks]:
+async def plan_repair(
+    peers: Sequence[PeerLike], trust: Trust, now: WallMs, *, clears: Sequence[Order] = (),
+    count_min: int = RECENT_EPOCHS,
+) -> tuple[HoldingsReader, dict[str, MissingLinks]]:  # fmt: skip
+    """Return what the peers hold, and what each of them lacks. Nothing is written."""
+    reader = HoldingsReader(peers, trust, now)
+    await reader.read_trusts()
+    await reader.read_epochs(count_min)
+    outdated = await reader.read_orders(clears)
     links, holdings = reader.links, reader.holdings
     is_forked = any(missing_links.fork_reason(links, held) for held in holdings.values())
     plans = {}
@@ -90,7 +94,7 @@ def _plan(reader: HoldingsReader, outdated: OrderSet) -> dict[str, MissingLinks]
             halts=[order for order in missing.halts if order not in outdated.orders],
             ended=[order for order in missing.ended if order not in outdated.orders],
         )
-    return plans
+    return reader, plans
 
 
 class _Writer:

@@ -69,6 +69,9 @@ def status(
 
     For the fleet, the command shows a sidecar that has stopped reporting as `silent`, and names the
     authority, peer, clock or disk that is at fault.
+
+    Exit status 75: --config lists the peers of several regions, and one of them may not have been
+    read.
     """
     if services and not whole:
         raise click.UsageError("--service selects sidecars of the fleet; add --fleet")

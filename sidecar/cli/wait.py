@@ -52,7 +52,8 @@ def wait(
     A sidecar counts after it has sent a new report. The command does not wait for sidecars that
     already use a later epoch. It also ignores sidecars that shut down or have not reported for ten
     seconds. If --timeout expires first, the command lists the sidecars that are behind and exits
-    with status 124. It does the same if it cannot read the reports of all sidecars.
+    with status 124. It does the same if it cannot read the reports of all sidecars, for example
+    because the peers of one region do not answer.
     """
     if everybody and services:
         raise click.UsageError("--all waits for listed sidecars of any service; omit --service")
@@ -64,7 +65,8 @@ def wait(
         newest = (await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)).newest
         roster = frozenset(() if newest is None else newest.predicate.scope.instances)
         ends_s = asyncio.get_running_loop().time() + timeout_ms / 1000
-        fleet = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
+        issuers, quorum = trust.keys[Role.BEAT], trust.body.quorum
+        fleet = LiveFleet(peers, trust.domain, services, issuers, quorum=quorum)
         progress = await _wait_for_epoch(fleet, number, roster, everybody=everybody, ends_s=ends_s)
         return progress, fleet.reader.timeout_advice
 

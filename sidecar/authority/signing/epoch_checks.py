@@ -71,7 +71,7 @@ def check_removals(
 
 @asynccontextmanager
 async def claim_successor(
-    peers: Sequence[PeerLike], trust: Trust, prev: Epoch | None, claim_id: bytes
+    peers: Sequence[PeerLike], trust: Trust, prev: Epoch | None, claim_id: bytes, peer_count: int
 ) -> AsyncIterator[Callable[[], Awaitable[None]]]:
     """Keep other commands from signing an epoch after `prev` until the block ends.
 
@@ -87,6 +87,7 @@ async def claim_successor(
         trust: The trust document in force.
         prev: The newest epoch, or None.
         claim_id: Random bytes of this command.
+        peer_count: Number of the peers of all regions, including those that do not answer.
 
     Raises:
         CeremonyError: another command was first.
@@ -102,7 +103,8 @@ async def claim_successor(
     async def claim_all() -> None:
         holders = await asyncio.gather(*map(claim, peers))
         won[:] = [peer for peer, found in zip(peers, holders, strict=True) if found == [claim_id]]
-        if len(won) <= trust.body.quorum.n // 2 and len(won) < sum(map(len, holders)):
+        has_majority = len(won) > max(trust.body.quorum.n, peer_count) // 2
+        if not has_majority and len(won) < sum(map(len, holders)):
             raise CeremonyError(
                 "another command is signing the next epoch, so nothing was published; run this "
                 f"command again. If the other one was killed, wait {CLAIM_MS // 1000} seconds"

@@ -11,7 +11,7 @@ Rules:
   same obstacle.
 * Halts in force are written first, and halts that have ended after their clears. A reader that
   looks in between never opens a gate too early, and never obeys a halt that has ended.
-* Drills are not copied, because nobody waits for the answers to an old drill.
+* Drills are copied too, because the floor of a trust document counts them.
 """
 
 from collections.abc import Mapping, Sequence
@@ -22,8 +22,6 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Mark, Trust
 from sidecar.core.peers.content_store import LINKS_MAX
-
-FORK = "has another epoch"
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +82,9 @@ class MissingLinks:
         epochs: Epochs, oldest first. The blobs of each are written before it.
         trusts: Trust documents, oldest first.
         head: The new value of the key `head`, or None to leave it.
-        ended: Clears, and then the halts that they end.
+        ended: Clears, and then the halts that they end and the drills.
         obstacle: Why the readers of this peer cannot follow even then, or None.
+        is_fork: Whether the obstacle is another epoch or trust document with a known number.
     """
 
     halts: Sequence[Order] = ()
@@ -94,6 +93,7 @@ class MissingLinks:
     head: str | None = None
     ended: Sequence[Order] = ()
     obstacle: str | None = None
+    is_fork: bool = False
 
 
 def find_missing_links(links: Links, held: Holdings) -> MissingLinks:
@@ -102,16 +102,13 @@ def find_missing_links(links: Links, held: Holdings) -> MissingLinks:
         if (other := held.trusts.get(document.version, document.sha256)) != document.sha256:
             return MissingLinks(
                 obstacle=f"has another trust version {document.version} ({other[:16]}, not "
-                f"{document.sha256[:16]})"
+                f"{document.sha256[:16]})",
+                is_fork=True,
             )
     fork = fork_reason(links, held)
     obstacle = fork or _epoch_gap_reason(links, held) or _trust_gap_reason(links, held)
     active = {order.sha256 for order in links.orders.active}
-    orders = [
-        order
-        for order in links.orders.orders
-        if order.sha256 not in held.orders and order.body.scope.kind != "drill"
-    ]
+    orders = [order for order in links.orders.orders if order.sha256 not in held.orders]
     ended = [order for order in orders if order.sha256 not in active]
     return MissingLinks(
         halts=[order for order in orders if order.sha256 in active],
@@ -120,6 +117,7 @@ def find_missing_links(links: Links, held: Holdings) -> MissingLinks:
         head=None if obstacle else _next_head(links, held),
         ended=sorted(ended, key=lambda order: order.body.action != "clear"),
         obstacle=obstacle,
+        is_fork=fork is not None,
     )
 
 
@@ -138,7 +136,7 @@ def fork_reason(links: Links, held: Holdings) -> str | None:
         wanted = digests.get(mark.seq)
         # Readers leave an epoch that is not above the floor.
         if wanted not in (None, mark.sha256) and (floor is None or mark.seq > floor.seq):
-            return f"{FORK} {mark.seq} ({mark.sha256[:16]}, not {str(wanted)[:16]})"
+            return f"has another epoch {mark.seq} ({mark.sha256[:16]}, not {str(wanted)[:16]})"
     return None
 
 

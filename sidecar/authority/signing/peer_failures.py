@@ -7,9 +7,10 @@ from sidecar.core.peers.fault import PeerFault
 OK = "ok"
 CANNOT_LIST = "this account cannot list what pods have written"
 CANNOT_FOLLOW = "cannot follow"  # begins the result of a peer whose readers are stuck
+REJOIN = 'follow the steps under "If a region cannot follow" in docs/profiles.md'
 
 _NEXT_STEPS = {
-    CANNOT_FOLLOW: 'follow the steps under "Several regions" in docs/profiles.md',
+    CANNOT_FOLLOW: REJOIN,
     PeerFault.DENIED.value: "check the user name and passwordFile of each peer in the file of "
     "--config, and the permissions of this user on the peer",
     PeerFault.TIMEOUT.value: "check that the peers run and that this machine can reach them",
@@ -22,14 +23,19 @@ class TooFewPeersError(Exception):
 
 def explain_failures(results: Mapping[str, str]) -> str:
     """Return `(PEERS: CAUSE); WHAT TO DO` for peer -> `ok` or its error."""
+    causes = group_failures(results)
+    if not causes:
+        return "(no other peer was specified); specify all peers with --config or --peer"
+    return f"({causes}); {advise(results)}"
+
+
+def group_failures(results: Mapping[str, str]) -> str:
+    """Return `PEERS: CAUSE` for each cause, for peer -> `ok` or its error."""
     by_cause: dict[str, list[str]] = {}
     for peer, result in results.items():
         if result != OK:
             by_cause.setdefault(result, []).append(peer)
-    if not by_cause:
-        return "(no other peer was specified); specify all peers with --config or --peer"
-    causes = ", ".join(f"{' and '.join(peers)}: {cause}" for cause, peers in by_cause.items())
-    return f"({causes}); {advise(results)}"
+    return ", ".join(f"{' and '.join(peers)}: {cause}" for cause, peers in by_cause.items())
 
 
 def advise(results: Mapping[str, str]) -> str:

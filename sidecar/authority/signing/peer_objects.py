@@ -363,7 +363,8 @@ def _newest(epochs: Sequence[tuple[Epoch, bytes]]) -> tuple[Epoch | None, bytes]
         if other.seq == newest.seq and other.sha256 != newest.sha256:
             raise CeremonyError(
                 f"two valid epochs have number {newest.seq}: {newest.sha256} and {other.sha256}; "
-                "find out which one is intended, and set head on the peers to its digest"
+                "find out which one is intended, and set head on the peers to its digest; if each "
+                f"is in use in a region of its own, {peer_failures.REJOIN}"
             )
     return newest, raw
 

@@ -8,12 +8,13 @@ from typing import Any
 import click
 
 from sidecar import clock
-from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing import peer_objects, regions
 from sidecar.cli.cluster.release import Release
 from sidecar.cli.context.values import Values
 from sidecar.cli.epoch.commands import issue
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
 from sidecar.cli.scaffold import policies
 from sidecar.cli.scaffold.policies import POLICY_FILE, READY_MADE, ROUTES_FILE
 from sidecar.cli.scaffold.specs import HOST
@@ -21,12 +22,22 @@ from sidecar.config.traffic import Address
 
 
 def exists(authority_file: Path) -> bool:
-    """Return whether the peers have an epoch."""
+    """Return whether the peers have an epoch.
+
+    Raises:
+        CliError: too few peers of a region answer.
+    """
     target = PeerOptions(None, authority_file, ()).resolve()
     trust, now = target.trust, clock.now().wall
     state = target.run(
         lambda peers: peer_objects.read_state(peers, trust, now, trust.body.quorum.r, orders=False)
     )
+    if unread := regions.describe_unread(state.results, trust.body.quorum):
+        raise CliError(
+            f"cluster install: cannot tell whether each region has an epoch: {unread}; then repeat "
+            "this command",
+            console.UNAVAILABLE,
+        )
     return state.newest is not None
 
 

@@ -172,6 +172,10 @@ def issue(
 
     The next epoch takes effect as soon as a running authority includes it in its heartbeats. Use
     --watch to wait until the sidecars have adopted the epoch.
+
+    Exit status 75: the command was given the peers of several regions, and the epoch may not have
+    reached one of them. `epochgate peers repair` completes the delivery. 69: too few peers of a
+    region answer.
     """
     given = _given_options()
     files = build_file(POLICY, policy), build_file(ROUTES, routes), build_file(PROFILE, profile)

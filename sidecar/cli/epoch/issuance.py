@@ -4,25 +4,28 @@
   restrictive. `preparation.py` finds them, and refuses epochs that are certainly mistakes.
 * If reporting instances would deny requests, the command asks on a terminal. The newest epoch is
   read again after the answer, because a second epoch with one number would quarantine the fleet.
+* After the epoch, each peer gets the earlier epochs and trust documents that it lacks. In this
+  order, a peer that is far behind does not delay the others.
 * `--dry-run` needs no key, signs nothing and writes nothing.
 """
 
 import functools
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 import click
 
 from sidecar import clock
+from sidecar.authority.peer_repair import repair_peers
 from sidecar.authority.signing import (
     epoch_checks,
     object_signer,
     peer_objects,
 )
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import advise
-from sidecar.cli.epoch import next_steps
+from sidecar.authority.signing.peer_failures import OK, advise
+from sidecar.cli.epoch import next_steps, region_checks
 from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.epoch.preparation import Planner, Prepared, Request, prepare
 from sidecar.cli.fleet_status import convergence, other_deployment
@@ -38,6 +41,7 @@ from sidecar.cli.options.peer_options import (
 from sidecar.cli.output import console, questions
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time
+from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.randomness import fresh_bytes
@@ -82,6 +86,7 @@ class _Issued:
     raw: bytes
     needed: int  # peers that must store the epoch
     results: dict[str, str]
+    repaired: Mapping[str, str]
 
 
 def issue_options(command: Callable[..., None]) -> Callable[..., None]:
@@ -108,8 +113,8 @@ def issue_options(command: Callable[..., None]) -> Callable[..., None]:
     @click.option("--force", is_flag=True,
                   help="Sign even if the clock of this machine seems wrong, if the peers seem to "
                        "have lost an epoch, if another deployment uses this domain name on the "
-                       "peers, or if a sidecar or an authority is too old to read the "
-                       "epoch.")  # fmt: skip
+                       "peers, if a region was not read or has other epochs, or if a sidecar or an "
+                       "authority is too old to read the epoch.")  # fmt: skip
     @output_option
     @functools.wraps(command)
     def resolved(
@@ -157,7 +162,8 @@ def issue_epoch(
         drops_entries: Whether all entries are removed, so that they need not be readable.
 
     Raises:
-        CliError: nothing was signed, too few peers stored the epoch, or the timeout expired.
+        CliError: nothing was signed, too few peers stored the epoch, it may not have reached a
+            region, or the timeout expired.
     """
     signers = load_keys(options.keys)
     request = Request(planned, signed_before, for_services, drops_entries, options.force)
@@ -184,7 +190,9 @@ def issue_epoch(
         if preview.denied or preview.risks:
             questions.confirm(f"Sign {subject} anyway?", yes=options.yes)
         check = options.denials.with_baseline(options.target) if options.watch else None
-        done = options.target.run(lambda peers: _sign_and_publish(peers, prepared, signers))
+        done = options.target.run(
+            lambda peers: _sign_and_publish(peers, prepared, signers, options)
+        )
     except CeremonyError as error:
         raise CliError(f"epoch: {error}", console.BAD_DATA) from None
     try:
@@ -199,17 +207,21 @@ def issue_epoch(
 
 
 async def _sign_and_publish(
-    peers: Sequence[Peer], prepared: Prepared, signers: Sequence[Signer]
+    peers: Sequence[Peer], prepared: Prepared, signers: Sequence[Signer], options: IssueOptions
 ) -> _Issued:
     before, plan = prepared.before, prepared.plan
     answered = {peer.id for peer in before.peers}
     working = [peer for peer in peers if peer.id in answered]
     variants = plan.variants().values()
     need = max(before.trust.body.quorum.w, *(own.compiled_profile.write for own in variants))
-    claim = epoch_checks.claim_successor(working, before.trust, before.epoch, fresh_bytes(16))
+    claim = epoch_checks.claim_successor(
+        working, before.trust, before.epoch, fresh_bytes(16), len(peers)
+    )
 
     async def unchanged_trust() -> Trust:
         _, trust, state = await read_newest_state(working, before.trust)
+        results = {peer.id: state.results.get(peer.id, "no answer") for peer in peers}
+        region_checks.check_all_read(results, trust, force=options.force)
         if (trust.sha256, state.newest) != (before.trust.sha256, before.epoch):
             raise CeremonyError(
                 "another epoch or trust document was published in the meantime, so nothing was "
@@ -223,7 +235,11 @@ async def _sign_and_publish(
         await claim_again()
         await unchanged_trust()
         lines = peer_objects.epoch_commands(trust, epoch, raw, plan.blobs)
-        return _Issued(epoch, raw, need, await peer_objects.publish(peers, lines))
+        chosen = [peer for peer in peers if peer.id not in prepared.left_out]
+        written = {**await peer_objects.publish(chosen, lines), **prepared.left_out}
+    results = {peer.id: written[peer.id] for peer in peers}
+    done = await repair_peers(peer_objects.answering(peers, results), trust, clock.now().wall)
+    return _Issued(epoch, raw, need, results, done.results)
 
 
 def _print_changes(options: IssueOptions, prepared: Prepared, hint: str) -> None:
@@ -262,10 +278,13 @@ def _print_issued(
         "not_after": format_time(epoch.predicate.not_after),
     }  # fmt: skip
     advice, undo = next_steps.find_undo(prepared.before, prepared.changes, for_services)
+    quorum = prepared.before.trust.body.quorum
+    reach = Reach(add_repair(issued.results, issued.repaired, quorum), quorum, needed)
     if options.output == "json":
-        published |= {**prepared.as_json(), "undo": undo}
-    acks = show_acks(issued.results, needed, options.output, published, one_line=options.watch)
-    if acks < needed:
+        published |= {**prepared.as_json(), "undo": undo, **reach.as_json()}
+    show_acks(reach.results, needed, options.output, published, one_line=options.watch)
+    acks = list(issued.results.values()).count(OK)
+    if acks < needed and not (acks and reach.unreached):
         raise CliError(
             f"epoch {epoch.seq}: {acks} of {needed} needed peers stored it; a running authority "
             f"copies it to the others (see: epochgate epoch show); {advise(issued.results)}",
@@ -276,6 +295,7 @@ def _print_issued(
     if options.output != "json":
         ends = next_steps.describe_end(epoch)
         console.print_text(*ends, advice, f"  {undo}", err=True)
+    reach.check(f"epoch {epoch.seq}", "whose sidecars go on serving under an earlier epoch")
 
 
 def _check_not_replaced(options: IssueOptions, trust: Trust, issued: _Issued) -> None:

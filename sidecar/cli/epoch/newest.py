@@ -1,7 +1,7 @@
 """Read the newest epoch and its files from the peers, as the starting point of the next one."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from sidecar import clock
 from sidecar.authority.signing import epoch_diff, peer_objects, service_entries
@@ -106,6 +106,7 @@ async def read_newest_state(
     )
     peers = peer_objects.answering(peers, results, trust.body.quorum.r)
     state = await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)
+    state = replace(state, results={**results, **state.results})
     return peer_objects.answering(peers, state.results), trust, state
 
 

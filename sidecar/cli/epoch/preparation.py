@@ -3,11 +3,12 @@
 * A new policy or route table is refused if it has a rule that no request can match. For one that
   was signed before, the command only prints a warning, because sidecars already serve it.
 * `--force` turns these refusals into warnings: a clock that seems wrong, another deployment on the
-  peers, a lost epoch, and a sidecar or an authority that is too old to read the epoch.
+  peers, a lost epoch, a region that was not read or has another history, and a sidecar or an
+  authority that is too old to read the epoch.
 """
 
-from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from sidecar.authority.signing import (
     epoch_checks,
@@ -21,7 +22,7 @@ from sidecar.authority.signing.epoch_diff import Change
 from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.cli.epoch import dates, versions
+from sidecar.cli.epoch import dates, region_checks, versions
 from sidecar.cli.epoch.newest import NewestEpoch, read_newest, read_newest_state
 from sidecar.cli.fleet_status import clock_check, other_deployment, reports
 from sidecar.cli.fleet_status.preview import Preview, read_preview
@@ -48,6 +49,7 @@ class Prepared:
     warnings: Sequence[str]
     replaces_other: bool  # whether the peers hold the epoch of another deployment
     loosened: Sequence[Loosening] = ()  # inside policies and route tables
+    left_out: Mapping[str, str] = field(default_factory=dict)  # see `RegionCheck`
 
     def as_json(self) -> dict[str, object]:
         """Return the fields for `-o json`."""
@@ -81,8 +83,9 @@ async def prepare(
         CeremonyError: the epoch must not be signed.
     """
     peers, trust, state = await read_newest_state(peers, pinned)
+    compared = await region_checks.check_regions(peers, trust, state, force=request.force)
     reading = await clock_check.measure_clock(peers, trust)
-    warnings = []
+    warnings = [*compared.warnings]
     if problem := dates.clock_problem(reading, trust, state.newest):
         if not request.force:
             raise CeremonyError(f"{problem}; set the clock, or use --force if it is right")
@@ -121,7 +124,10 @@ async def prepare(
     if state.orders.active:
         warnings.append("a new epoch does not end the halts in force; see: epochgate halts")
     preview = await read_preview(peers, trust, before.plan, plan, reading.fleet)
-    return Prepared(before, plan, changes, preview, warnings, other is not None, loosened)
+    replaces_other = other is not None
+    return Prepared(
+        before, plan, changes, preview, warnings, replaces_other, loosened, compared.left_out
+    )
 
 
 def _compare(before: EpochPlan | None, plan: EpochPlan) -> tuple[list[Change], list[Loosening]]:

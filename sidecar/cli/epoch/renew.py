@@ -28,6 +28,10 @@ def renew(*, options: IssueOptions, life_ms: int | None, reason: str) -> None:
 
     The new epoch has the next number and the same policy, route table, profile, scope and
     requirements. Its lifetime begins now. The command also works after the epoch has expired.
+
+    Exit status 75: the command was given the peers of several regions, and the epoch may not have
+    reached one of them. `epochgate peers repair` completes the delivery. 69: too few peers of a
+    region answer.
     """
 
     async def planned(before: NewestEpoch) -> EpochPlan:

@@ -58,6 +58,10 @@ def rollback(
     epochs.
 
     Without --for, the entries of all services return to the earlier epoch as well.
+
+    Exit status 75: the command was given the peers of several regions, and the epoch may not have
+    reached one of them. `epochgate peers repair` completes the delivery. 69: too few peers of a
+    region answer.
     """
     if for_services and life_ms is not None:
         entries.check_options({"life_ms"})

@@ -104,7 +104,7 @@ def watch_fleet(
     only = () if scope.instances else services or scope.services
 
     async def job(peers: Sequence[Peer]) -> tuple[FleetView, Sequence[Instance]]:
-        fleet = LiveFleet(peers, target.trust.domain, only=only)
+        fleet = LiveFleet(peers, target.trust.domain, only=only, quorum=target.trust.body.quorum)
         view = await _watch(fleet, epoch, services, timeout_ms, check, display)
         return view, [one for one in fleet.instances if _is_in_scope(one, epoch, services)]
 

@@ -10,6 +10,7 @@ from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.core.objects.trust import Quorum
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
 from sidecar.fleet_view.names import list_names
 
@@ -26,6 +27,7 @@ class LiveFleet(FleetWatch):
         services: Only the sidecars of these services are returned; all if there is none.
         issuers: IDs of the beat keys; see `FleetReader`.
         only: The services that matter, if sidecars of others may be returned too.
+        quorum: That of the trust document. With it, a region that was not read counts as a gap.
 
     Attributes:
         reader: Knows what the last read has left out.
@@ -33,10 +35,10 @@ class LiveFleet(FleetWatch):
 
     def __init__(
         self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = (),
-        issuers: Collection[str] = (), *, only: Collection[str] = (),
+        issuers: Collection[str] = (), *, only: Collection[str] = (), quorum: Quorum | None = None,
     ) -> None:  # fmt: skip
         super().__init__(services)
-        self.reader = CommandReader(peers, domain, services or only, issuers)
+        self.reader = CommandReader(peers, domain, services or only, issuers, quorum=quorum)
         self._peer_count = len(peers)
 
     def list_gaps(self, roster: AbstractSet[str] = frozenset()) -> list[str]:

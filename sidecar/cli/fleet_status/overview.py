@@ -7,11 +7,12 @@ from pathlib import Path
 
 from sidecar import clock
 from sidecar.authority.fleet import SILENT
-from sidecar.authority.signing import peer_objects
+from sidecar.authority.signing import peer_objects, regions
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.peer_failures import advise, explain_failures
 from sidecar.cli.fleet_status.enforcement import read_enforcement, read_epoch_warnings
 from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
+from sidecar.cli.fleet_status.region_problems import find_region_problems
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
@@ -46,6 +47,7 @@ class Overview:
     surplus: Mapping[str, Sequence[str]] = field(default_factory=dict)  # names by service
     is_unreadable: bool = False  # peers have answered, but none of them with the reports
     warnings: Sequence[str] = ()  # about the epoch that the beats name
+    unread: Sequence[str] = ()  # the peers that may form a region that was not read
 
 
 def print_fleet(
@@ -60,7 +62,7 @@ def print_fleet(
         one_line: Whether JSON is printed as one line.
 
     Raises:
-        CliError: no peer returned the reports.
+        CliError: no peer returned the reports, or a region may not have been read.
     """
     target = PeerOptions(None, config, ()).resolve()
     seen = target.run(lambda peers: read_overview(peers, target.trust, services))
@@ -78,10 +80,21 @@ def print_fleet(
             "failed": seen.failed,
             "authorities": {one.name: describe_authority(one) for one in seen.watch.authorities},
             "problems": found,
-            "complete": not seen.gaps,
+            "complete": not seen.gaps and not seen.unread,
             "left_out": seen.surplus,
+            **({"unreached": seen.unread} if seen.unread else {}),
         })  # fmt: skip
-        return
+    else:
+        _print_table(seen, found)
+    if seen.unread and not one_line:  # --watch goes on, so that it shows when the region is back
+        raise CliError(
+            f"fleet: {', '.join(seen.unread)} may form a region that was not read, so sidecars may "
+            f"be missing; {advise(seen.failed)}",
+            console.INCOMPLETE,
+        )
+
+
+def _print_table(seen: Overview, found: Sequence[str]) -> None:
     console.table(HEADERS, (_cells(one, seen.enforcement.get(one.name)) for one in seen.instances))
     # On standard error, so that scripts still get one line for each sidecar.
     used = [one for one in seen.watch.authorities if one.beat is not None]
@@ -121,10 +134,14 @@ async def read_overview(
             working = [peer for peer in peers if peer.id not in live.failures]
             words = await read_enforcement(working, trust, live.instances)
             beats = [one.beat for one in watch.authorities if one.beat is not None]
+            results |= live.failures
+            warnings = await find_region_problems(working, trust, results)
+            warnings += await read_epoch_warnings(working, trust, beats)
+            quorum = trust.body.quorum
             return Overview(
                 live.instances, watch, failed | live.failures, words, reader.gaps, reader.surplus,
-                is_unreadable=not working,
-                warnings=await read_epoch_warnings(working, trust, beats),
+                is_unreadable=not working, warnings=warnings,
+                unread=regions.find_unreached(results, quorum, quorum.r),
             )  # fmt: skip
         await asyncio.sleep(POLL_S)
 

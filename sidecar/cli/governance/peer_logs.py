@@ -1,7 +1,7 @@
 """Read what the peers know about the governance logs: beats, checkpoints and copies."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
@@ -58,6 +58,7 @@ class PeerLogs:
     trust: Trust
     answering: Sequence[Peer]
     logs: Sequence[PeerLog]
+    results: Mapping[str, str]  # for each peer `ok`, or why it did not answer
 
     @property
     def keys(self) -> LogKeys:
@@ -81,7 +82,7 @@ async def read(peers: Sequence[Peer], pinned: Trust) -> PeerLogs:
         found = await copies.read(public, None)
         own = [beat for beat in beats if governance.key_name(beat.gov_log.origin) == key[:16]]
         logs.append(PeerLog(key, public, own, [one for one in found.values() if one is not None]))
-    return PeerLogs(trust, answering, logs)
+    return PeerLogs(trust, answering, logs, results)
 
 
 async def read_beats(peers: Sequence[Peer], trust: Trust) -> list[BeatBody]:

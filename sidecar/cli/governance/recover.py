@@ -13,9 +13,9 @@ Rules:
 
 import asyncio
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 import click
@@ -23,6 +23,7 @@ import click
 from sidecar import clock, signer
 from sidecar.audit.format import checkpoints
 from sidecar.authority.governance_peers import GovernancePeers
+from sidecar.authority.signing import regions
 from sidecar.cli.governance import log_source, peer_logs
 from sidecar.cli.governance.peer_logs import PeerLog, PeerLogs
 from sidecar.cli.governance.verification import TWO_HISTORIES, LogKeys, read_copy
@@ -30,7 +31,8 @@ from sidecar.cli.options.common_options import FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import UNAVAILABLE, USAGE, VERIFICATION_FAILED, CliError
-from sidecar.cli.output.next_command import format_command
+from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
+from sidecar.cli.output.unreached_regions import Reach
 from sidecar.config import read
 from sidecar.core import canonical
 from sidecar.core.issuer import governance, governance_history
@@ -77,6 +79,7 @@ class Outcome:
     head: LogHead
     text: str
     is_signing: bool = False
+    failures: Mapping[str, str] = field(default_factory=dict)  # peers that did not store the log
 
 
 @click.command(epilog=EXAMPLES)
@@ -103,8 +106,9 @@ def recover(
     `governance-lost`. The command looks for the records in the state folder and in each --from, and
     stores them on the peers. The authority needs no restart.
 
-    Exit status 1: records are missing, and nothing was recovered. 69: too few peers answer. 80: a
-    copy is not valid.
+    Exit status 1: records are missing, and nothing was recovered. 69: too few peers of a region
+    answer. 75: the command was given the peers of several regions, and one of them may not have
+    stored the log. 80: a copy is not valid.
     """
     if len(reason) > REASON_MAX or not reason.isprintable():
         raise CliError(f"--reason: must be one line of at most {REASON_MAX} characters", USAGE)
@@ -114,19 +118,24 @@ def recover(
         state_dir, log_key = config.state_dir, config.log_key_file
     request = Request(sources, accept_loss, reason, key_file, state_dir, log_key)
 
-    async def job(peers: Sequence[Peer]) -> list[Outcome]:
-        return await _recover_all(await peer_logs.read(peers, target.trust), request)
+    async def job(peers: Sequence[Peer]) -> tuple[PeerLogs, list[Outcome]]:
+        fleet = await peer_logs.read(peers, target.trust)
+        return fleet, await _recover_all(fleet, request)
 
-    outcomes = target.run(job)
+    fleet, outcomes = target.run(job)
+    failures = {peer: why for one in outcomes for peer, why in one.failures.items()}
+    quorum, again = fleet.trust.body.quorum, (*FLEET_OPTIONS, "--from")
+    reach = Reach({**fleet.results, **failures}, quorum, quorum.w, ("governance", "recover"), again)
     if output == "json":
         console.print_json({"logs": [
             {"result": one.result, "origin": one.head.origin, "size": one.head.size,
              "root": one.head.root, "signing": one.is_signing, "detail": one.text}
             for one in outcomes
-        ]})  # fmt: skip
+        ], **reach.as_json()})  # fmt: skip
     else:
         lines = [f"{one.result}: {one.head.origin}: {one.text}" for one in outcomes]
         console.print_text(*lines or ["the peers know no governance log, so nothing is missing"])
+    reach.check("governance recover", "whose authority may still lack its log")
     results = {one.result for one in outcomes}
     if "lost" in results and results.isdisjoint(("restored", "continued")):
         click.get_current_context().exit(console.FAILURE)
@@ -137,6 +146,10 @@ async def _recover_all(fleet: PeerLogs, request: Request) -> list[Outcome]:
     if len(fleet.answering) < (need := max(quorum.r, quorum.w)):
         detail = f"{len(fleet.answering)} peers answer, but {need} are needed"
         raise CliError(f"{detail}; run `epochgate check --only peers`", UNAVAILABLE)
+    # The log of an authority is only on the peers of its region, and could be taken for lost.
+    if unread := regions.describe_unread(fleet.results, quorum):
+        advice = "or give only the peers of the region whose authority has lost records"
+        raise CliError(f"governance recover: {unread}; {advice}", UNAVAILABLE)
     given = [_read_source(source, fleet.keys) for source in request.sources]
     outcomes = [await _recover(fleet, log, given, request) for log in fleet.logs]
     return [outcome for outcome in outcomes if outcome is not None]
@@ -154,7 +167,13 @@ async def _recover(
     # The copy on the peers goes on unless it lacks something, because an authority may use it.
     newest = log.newest
     best = governance_history.choose(newest, copies, required)
-    if best is not None and best is newest:
+    # With several regions, the peers that have the copy may all belong to another one.
+    lacking = len(fleet.answering) - sum(
+        best is not None and one.head == best.head for one in log.copies
+    )
+    quorum = fleet.trust.body.quorum
+    is_doubtful = regions.has_several(fleet.results, quorum) and lacking > quorum.n - quorum.w
+    if best is not None and best is newest and not is_doubtful:
         text = f"the peers have all {best.head.size} records"
         if not all(best.covers(copy.head) for copy in own):
             text += f"; --from has other records, so {TWO_HISTORIES}"
@@ -271,13 +290,15 @@ def _begin_generation(
 async def _store(fleet: PeerLogs, log: PeerLog, copy: LogCopy, result: str, text: str) -> Outcome:
     peers, need = GovernancePeers(fleet.answering, fleet.trust.domain), fleet.trust.body.quorum.w
     replaceable = {one.head for one in log.stored}
-    acks = sum((await peers.store(log.public, copy, replaceable)).values())
+    stored = await peers.store(log.public, copy, replaceable)
+    acks = sum(stored.values())
     if acks < need:
         detail = f"{acks} peers have stored the log, but {need} are needed"
         raise CliError(f"{detail}; run `epochgate check --only peers`, and try again", UNAVAILABLE)
     is_signing = await _wait_for_beat(fleet, log, WAIT_MS)
     text += "; the authority signs beats again" if is_signing else "; now start the authority"
-    return Outcome(result, copy.head, text, is_signing)
+    failures = {peer.id: "not stored" for peer in fleet.answering if not stored.get(peer.id)}
+    return Outcome(result, copy.head, text, is_signing, failures)
 
 
 async def _is_signing(fleet: PeerLogs, log: PeerLog) -> bool:

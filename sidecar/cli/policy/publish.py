@@ -28,6 +28,7 @@ from sidecar.cli.options.service_option import for_option
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
+from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
@@ -54,6 +55,9 @@ def publish(
 
     An epoch can then refer to these files by their digests. The files take effect only when you
     activate them with `epochgate epoch issue`. It is safe to repeat the command.
+
+    Exit status 75: the command was given the peers of several regions, and the files may not have
+    reached one of them. 69: too few peers stored the files.
     """
     built = _build(files)
     to = options.resolve()
@@ -77,7 +81,11 @@ def publish(
         console.table(list(rows[0]), [list(row.values()) for row in rows])
         console.print_text()
     need = trust.body.quorum.w
-    acks = show_acks(results, need, output, {"published": rows} if output == "json" else {})
+    reach = Reach(results, trust.body.quorum, need, ("policy", "publish", *files))
+    fields = {"published": rows, **reach.as_json()} if output == "json" else {}
+    acks = show_acks(results, need, output, fields)
+    if acks:
+        reach.check("policy publish", "whose peers lack the files")
     if acks < need:
         raise CliError(
             f"policy publish: {acks} of {need} needed peers stored the files; run the command "

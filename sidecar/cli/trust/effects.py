@@ -82,6 +82,8 @@ def list_effects(change: Change) -> list[Effect]:
     effects += [*_limits(change), *_holders(change)]
     if change.view is None:
         return [*effects, *_unseen(change)]
+    if change.view.unread is not None:
+        effects.append(Effect(f"not all of the fleet was checked: {change.view.unread}"))
     for check in (_log_keys, _epoch, _demands, _orders):
         effects += check(change, change.view)
     return effects

@@ -7,7 +7,13 @@ from dataclasses import dataclass
 
 from sidecar import clock
 from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects, peer_orders, service_entries, trust_floors
+from sidecar.authority.signing import (
+    peer_objects,
+    peer_orders,
+    regions,
+    service_entries,
+    trust_floors,
+)
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_failures import explain_failures
@@ -44,6 +50,7 @@ class FleetView:
         answered: Number of peers that answered.
         clocks: The clock of this machine and that of the fleet.
         rules: Profile and policy of the newest epoch: the default, and those of each entry.
+        unread: Which peers may form a region that is missing in this view, or None.
     """
 
     state: FleetState
@@ -53,6 +60,7 @@ class FleetView:
     answered: int
     clocks: ClockReading
     rules: Sequence[tuple[Profile, Policy]]
+    unread: str | None = None
 
 
 async def read_chain(peers: Sequence[PeerLike], pinned: Trust) -> list[Trust]:
@@ -61,11 +69,19 @@ async def read_chain(peers: Sequence[PeerLike], pinned: Trust) -> list[Trust]:
     Raises:
         CeremonyError: two valid documents have the same version.
     """
-    chain = [pinned]
+    return (await read_chain_and_results(peers, pinned))[0]
+
+
+async def read_chain_and_results(
+    peers: Sequence[PeerLike], pinned: Trust
+) -> tuple[list[Trust], dict[str, str]]:
+    """Return the same as `read_chain`, and for each peer `ok` or why it did not answer."""
+    chain, results = [pinned], dict[str, str]()
     while True:
         version = chain[-1].version + 1
         key = redis_keys.trust_key(pinned.domain, version)
-        raws, results = await peer_objects.read_unverified(peers, (key,))
+        raws, last = await peer_objects.read_unverified(peers, (key,))
+        results |= last
         peers = peer_objects.answering(peers, results)
         found: dict[str, Trust] = {}
         for raw in raws:
@@ -79,7 +95,7 @@ async def read_chain(peers: Sequence[PeerLike], pinned: Trust) -> list[Trust]:
                 "--trust"
             )
         if not found:
-            return chain
+            return chain, results
         chain += found.values()
 
 
@@ -108,7 +124,8 @@ async def read_view(peers: Sequence[Peer], current: Trust, after: Trust) -> Flee
     rules = await _read_rules(peers, current, state.epoch)
     orders = found.orders.union(found.outdated.orders)
     clocks = await measure_clock(peers, current)
-    return FleetView(state, beats, instances, orders, found.answered, clocks, rules)
+    unread = regions.describe_unread(found.results, current.body.quorum)
+    return FleetView(state, beats, instances, orders, found.answered, clocks, rules, unread)
 
 
 async def _read_rules(

@@ -5,16 +5,17 @@ private key, and refuses a document that sidecars would not accept.
 """
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import click
 from click.core import ParameterSource
 
 from sidecar import atomic_file, clock
+from sidecar.authority.peer_repair import repair_peers
 from sidecar.authority.signing import peer_objects, trust_draft
 from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import advise
+from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import (
@@ -28,7 +29,16 @@ from sidecar.cli.options.peer_options import (
 )
 from sidecar.cli.output import console, questions, trust_document
 from sidecar.cli.output.console import CliError
-from sidecar.cli.trust import document_files, effects, fleet_view, next_steps, old_readers, preview
+from sidecar.cli.output.unreached_regions import Reach, add_repair
+from sidecar.cli.trust import (
+    document_files,
+    effects,
+    fleet_view,
+    next_steps,
+    old_readers,
+    preview,
+    region_checks,
+)
 from sidecar.cli.trust.document_files import read_draft
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
@@ -36,6 +46,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import Signer
+from sidecar.sync.redis_client import Peer
 
 SIGN_EXAMPLE = """\b
 Example:
@@ -177,7 +188,10 @@ def _is_from_context(parameter: str) -> bool:
               help="Whether to write the new version to the trust file on this machine. The "
                    "previous content is kept as trust-N.json.  [default: only if the file comes "
                    "from a context]")  # fmt: skip
-@old_readers.FORCE
+@click.option("--force", is_flag=True,
+              help="Go on although running sidecars or authorities are too old to read the "
+                   "document, or although a region was not read or has another document with the "
+                   "same version.")  # fmt: skip
 @questions.YES
 @output_option
 def publish(
@@ -189,10 +203,14 @@ def publish(
     The command first shows what would stop working. You can publish several versions at once. Give
     the files in the order of their versions. Running sidecars and authorities adopt the newest
     version.
+
+    Exit status 75: the command was given the peers of several regions, and the document may not
+    have reached one of them. Repeat the command to complete the delivery. 69: too few peers of a
+    region answer.
     """
     target = options.resolve()
     try:
-        known = target.run(lambda peers: fleet_view.read_chain(peers, target.trust))
+        known, read = target.run(lambda p: fleet_view.read_chain_and_results(p, target.trust))
     except CeremonyError as error:
         raise CliError(f"trust publish: {error}", console.BAD_DATA) from None
     chain = _open_files(known, files, clock.now().wall)
@@ -205,6 +223,7 @@ def publish(
         )
     current, last = known[-1], chain[-1]
     is_new = last.version > current.version
+    target.run(lambda peers: region_checks.check_regions(peers, current, last, read, force=force))
     shown = preview.look(target, current, last if is_new else current)
     _check_unexpired(last, shown.change, files[-1])
     if is_new:
@@ -212,21 +231,8 @@ def publish(
         shown.confirm("Publish", yes=yes)
     else:
         console.print_text(f"note: version {current.version} is already in force", err=True)
-    results = target.run(lambda peers: peer_objects.publish(peers, _write_commands(chain)))
-    # Processes that have not adopted the document yet still read with the previous quorum.
     before = [one for one in known if one.version < chain[0].version][-1:]
-    need = max(one.body.quorum.w for one in (*before, last))
-    expires = trust_document.format_time(last.body.expires)
-    published = {"version": last.version, "sha256": last.sha256, "expires": expires}
-    acks = show_acks(
-        results, need, output, published | (shown.as_json() if output == "json" else {})
-    )
-    if acks < need:
-        raise CliError(
-            f"trust {last.version}: {acks} of {need} needed peers stored it; {advise(results)}; "
-            "then repeat this command",
-            console.UNAVAILABLE,
-        )
+    _deliver(target, chain, before, shown, files, output=output)
     if update is None:
         update = _is_from_context("trust_file" if options.trust_file else "config")
     if target.trust.version < last.version >= current.version:
@@ -235,6 +241,47 @@ def publish(
     if output != "json" and before:
         steps = (*next_steps.finish_rotation(before[0], last), *next_steps.undo(before[0], last))
         console.print_text(*steps)
+
+
+def _deliver(
+    target: PeerTarget, chain: Sequence[Trust], before: Sequence[Trust], shown: preview.Preview,
+    files: Sequence[Path], *, output: str,
+) -> None:  # fmt: skip
+    """Write the documents and what the peers lack for following them, and print the results.
+
+    Raises:
+        CliError: too few peers stored them, or they may not have reached a region.
+    """
+    last = chain[-1]
+
+    async def job(peers: Sequence[Peer]) -> tuple[dict[str, str], Mapping[str, str]]:
+        results = await peer_objects.publish(peers, _write_commands(chain))
+        stored = peer_objects.answering(peers, results)
+        return results, (await repair_peers(stored, last, clock.now().wall)).results
+
+    results, repaired = target.run(job)
+    # Processes that have not adopted the document yet still read with the previous quorum.
+    quorums = [one.body.quorum for one in (*before, last)]
+    need, largest = max(one.w for one in quorums), max(quorums, key=lambda one: one.n)
+    again = ("trust", "publish", *files)
+    reach = Reach(add_repair(results, repaired, largest), largest, need, again)
+    expires = trust_document.format_time(last.body.expires)
+    published: dict[str, object] = {
+        "version": last.version,
+        "sha256": last.sha256,
+        "expires": expires,
+    }
+    if output == "json":
+        published |= shown.as_json() | reach.as_json()
+    show_acks(reach.results, need, output, published)
+    if acks := list(results.values()).count(OK):
+        reach.check(f"trust {last.version}", "whose sidecars go on trusting the earlier keys")
+    if acks < need:
+        raise CliError(
+            f"trust {last.version}: {acks} of {need} needed peers stored it; {advise(results)}; "
+            "then repeat this command",
+            console.UNAVAILABLE,
+        )
 
 
 def _open_files(known: Sequence[Trust], files: Sequence[Path], now: WallMs) -> list[Trust]:

@@ -74,6 +74,7 @@ class Regions(Operator):
         name = f"authority-{self.servers[0].port}"
         config = yaml.safe_load(self.write_config().read_text())
         config["spec"]["state"]["dir"] = name
+        config["spec"]["keys"]["log"] = "log-1.key"
         (self.folder / name).mkdir(exist_ok=True, mode=0o700)
         (path := self.folder / f"{name}.yaml").write_text(yaml.safe_dump(config))
         command = processes.epochgate("run", "authority", "--config", path)
