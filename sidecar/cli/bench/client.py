@@ -65,6 +65,10 @@ class StatusError(CliError):
     """The service itself has answered with an error status."""
 
 
+class OverloadError(StatusError):
+    """The service has refused a request with status 429 or 503."""
+
+
 def now_ms() -> float:
     """Return the boot-time clock, which is finer than the clock of the event loop."""
     return clock.now().boot / NS_PER_MS
@@ -151,13 +155,14 @@ class Client:
             advice = f"see: epochgate explain {reply.headers.get(REASON)}"
             raise CliError(self.describe(f"{path}: {tokens.error_text(response.body)}; {advice}"))
         if reply.status >= HTTPStatus.MULTIPLE_CHOICES:
+            kind = StatusError
             advice = "describe a request that it accepts with --model, --path or --body"
             if reply.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
                 advice = "give the API key with -H 'authorization: Bearer KEY'"
             elif reply.status in (HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.SERVICE_UNAVAILABLE):
-                advice = "if it is overloaded, lower --rate"
+                kind, advice = OverloadError, "if it is overloaded, lower --rate"
             text = "" if "html" in reply.content_type else f" {tokens.error_text(response.body)}"
-            raise StatusError(self.describe(f"{path}: status {reply.status}{text}; {advice}"))
+            raise kind(self.describe(f"{path}: status {reply.status}{text}; {advice}"))
         if self.side.is_gate and decision != "permit":
             problem = f"the answer lacks `{DECISION}: permit`, so no gate has decided on it"
             raise CliError(self.describe(f"{problem}; correct --gated, or avoid exempt paths"))

@@ -30,7 +30,7 @@ TURN_MIN_MS, TURN_MAX_MS = 50, 600_000
 
 EXAMPLES = """\b
 Examples:
-  epochgate bench                          # at the highest rate in the audit log
+  epochgate bench                          # at the highest rate in the audit log that fits
   epochgate bench --rate 2 --rate 10 -o json > result.json
   epochgate bench --direct http://127.0.0.1:8000 --gated http://127.0.0.1:17001 \\
     --path /v1/models --rate 50
@@ -94,6 +94,9 @@ def bench(**options: Any) -> None:  # noqa: ANN401, the options above
     to the first token, the time between tokens, the total time and the throughput, each with an
     interval that shows whether a difference is real. It also prints the CPU time and the memory of
     the gate. The load is real, so use a server without other traffic.
+
+    It starts with single requests, and finds out how many the service answers. It lowers the rate
+    from the audit log to fit the service, and refuses a --rate that is too high.
 
     Exit status 1: a request failed, was denied or was cut off, or the rate could not be kept.
     """

@@ -1,7 +1,7 @@
 """Send the same load to both sides, in pairs of short turns.
 
-* Requests are sent when they are due, however many are still running, and their times count from
-  then. Otherwise a stall would hide the requests that it has delayed.
+* The times of a request count from when it was due. Otherwise a stall would hide the requests that
+  it has delayed. While the service has too many open requests, further ones wait in this process.
 * Both turns of a pair have the same arrivals, and chance decides which side goes first. So other
   load on the machine affects both sides alike.
 * Requests are made before a turn and responses are parsed after it, to keep the event loop free.
@@ -29,11 +29,19 @@ _TIMER_MS = 1.5  # timers of the event loop are only as exact as this
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """Requests per second, the number of pairs, and the time in which a turn sends requests."""
+    """The load for one rate.
+
+    Attributes:
+        rate: Requests per second.
+        pairs: The number of pairs.
+        turn_ms: The time in which a turn sends requests.
+        open_max: The number of requests that may be open at once.
+    """
 
     rate: float
     pairs: int
     turn_ms: int
+    open_max: int = RUNNING_MAX
 
     @property
     def requests(self) -> int:
@@ -136,7 +144,7 @@ async def _run_turn(
     before, started_ms = await asyncio.to_thread(read_usage), now_ms()
     gc.disable()  # a full collection would delay the requests that are running
     try:
-        requests = await _send_all(clients[index], workload, arrivals)
+        requests = await _send_all(clients[index], workload, arrivals, schedule.open_max)
     except* CliError as errors:
         raise errors.exceptions[0] from None
     finally:
@@ -152,14 +160,17 @@ async def _run_turn(
     return Turn(requests, busy_ms, now_ms() - started_ms, usage)
 
 
-async def _send_all(client: Client, workload: Workload, arrivals: Sequence[float]) -> list[Timing]:
+async def _send_all(
+    client: Client, workload: Workload, arrivals: Sequence[float], open_max: int
+) -> list[Timing]:
     prepared = [workload.make() for _ in arrivals]
     done: dict[int, tuple[Response, float, float]] = {}
-    start_ms = now_ms()
+    slots, start_ms = asyncio.Semaphore(open_max), now_ms()
 
     async def send(index: int, due_ms: float) -> None:
         sent_ms = now_ms() - due_ms
-        response = await client.send(workload.path, *prepared[index], due_ms)
+        async with slots:
+            response = await client.send(workload.path, *prepared[index], due_ms)
         done[index] = response, arrivals[index], sent_ms
 
     async with asyncio.TaskGroup() as tasks:

@@ -10,7 +10,8 @@ from functools import partial
 
 from sidecar import __version__, clock
 from sidecar.audit.read.request_rate import Minute
-from sidecar.cli.bench import load, table
+from sidecar.cli.bench import capacity, load, table
+from sidecar.cli.bench.capacity import Capacity
 from sidecar.cli.bench.client import Client, Side, StatusError, now_ms
 from sidecar.cli.bench.comparison import compare
 from sidecar.cli.bench.load import Schedule, Timing
@@ -22,7 +23,8 @@ from sidecar.core.expiry import format_date, format_left
 TOKENS_MIN, TOKENS_MAX = 6, 50
 ANSWER_MS = 1200
 TRIAL_RATE_MAX = 4.0
-TRIAL_LOAD = 0.7  # of what the service could answer if it took one request at a time
+TRIAL_LOAD = 0.7  # the share of the service's capacity that a rate of our own choice uses
+LOAD_MAX = 0.8  # above this share, the rate from the audit log is lowered
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +60,17 @@ async def run(direct: Side, gated: Side, settings: Settings) -> None:
         trials = [await _try(client, workload) for client in (one, two)]
         trial = min(trials, key=lambda timing: timing.total_ms)
         rates, origin = (settings.rates, "--rate") if settings.rates else _rate(settings, trial)
-        schedules = [Schedule(rate, settings.pairs, settings.turn_ms) for rate in rates]
+        slower = int(trials[1].total_ms >= trials[0].total_ms)
+        client, single_ms = (one, two)[slower], trials[slower].total_ms
+        found = await capacity.find(client, workload, max(rates), single_ms)
+        if settings.rates:
+            _check_rate(client, max(rates), found)
+        elif rates[0] > LOAD_MAX * found.per_s:
+            origin = f"lowered from {rates[0]:g} ({origin}); {_describe_capacity(found)}"
+            rates = [_safe_rate(found)]
+        schedules = [
+            Schedule(rate, settings.pairs, settings.turn_ms, found.open_max) for rate in rates
+        ]
         say(f"{'rate':<8}{', '.join(f'{rate:g}' for rate in rates) + ' requests/s':<25} {origin}")
         say(f"{'sends':<8}{_describe_load(workload, trial, schedules)}")
         for schedule in schedules:
@@ -126,6 +138,21 @@ def _rate(settings: Settings, trial: Timing) -> tuple[Sequence[float], str]:
         return [round(minute.per_s, 2)], origin
     rate = min(TRIAL_RATE_MAX, TRIAL_LOAD * 1000 / trial.total_ms)
     return [float(f"{rate:.2g}")], "too little traffic is on record; give your rate with --rate"
+
+
+def _check_rate(client: Client, rate: float, found: Capacity) -> None:
+    """Refuse a rate of the user at which requests would pile up in the service."""
+    if found.is_limit and rate > found.per_s:
+        advice = f"use --rate {_safe_rate(found):g} or less"
+        raise CliError(client.describe(f"{_describe_capacity(found)}, not {rate:g}; {advice}"))
+
+
+def _safe_rate(found: Capacity) -> float:
+    return float(f"{TRIAL_LOAD * found.per_s:.2g}")
+
+
+def _describe_capacity(found: Capacity) -> str:
+    return f"the service answers about {float(f'{found.per_s:.2g}'):g} of these requests per second"
 
 
 def _describe_load(workload: Workload, trial: Timing, schedules: Sequence[Schedule]) -> str:
