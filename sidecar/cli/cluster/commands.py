@@ -82,7 +82,9 @@ def install(folder: Path, timeout_ms: int) -> None:
     Run the command again after you have changed values.yaml or upgraded Epochgate. It then replaces
     authorities and peers one at a time, so the gates stay open. It never signs a later epoch.
 
-    Exit status 69: kubectl or Helm has failed. 124: a pod did not become ready in time.
+    Exit status 69: kubectl or Helm has failed. 75: the chart is installed, but FOLDER has too few
+    epoch keys for the first epoch; sign it, and run the command again. 124: a pod did not become
+    ready in time.
     """
     chart = Release.read(folder)
     found = context_folder.locate(folder)
@@ -109,13 +111,13 @@ def install(folder: Path, timeout_ms: int) -> None:
     pods.wait(rollout.PEER)
     had_epoch = first_epoch.exists(values.authority_file)
     if not had_epoch and not first_epoch.sign(chart, values):
-        console.print_text(
-            "", f"{folder} has too few epoch keys, so all gates deny requests. Sign the first "
-            "epoch in this folder, and then run this command again:", "",
-            f"  epochgate epoch issue --policy {POLICY_FILE} --routes {ROUTES_FILE} "
-            "--key EPOCH_KEY_1 --key EPOCH_KEY_2",
-        )  # fmt: skip
-        return
+        raise CliError(
+            f"the installation is incomplete, because {folder} has too few epoch keys: all gates "
+            "deny requests, and the services have no accounts and tokens yet. Sign the first epoch "
+            f"in this folder with `epochgate epoch issue --policy {POLICY_FILE} --routes "
+            f"{ROUTES_FILE} --key EPOCH_KEY_1 --key EPOCH_KEY_2`, and run this command again",
+            console.INCOMPLETE,
+        )
     pods.replace_outdated_pods()
     store_tokens.provide(wanted, NAMESPACE)
     if peers := Peers.of(_namespace_objects(NAMESPACE)):
