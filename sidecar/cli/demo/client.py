@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import json
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Coroutine, Mapping
 from dataclasses import dataclass, field
 
 import aiohttp
@@ -107,10 +107,8 @@ class Client:
     async def probing(self) -> AsyncIterator[list[Answer]]:
         """Send requests every 10 ms during the block; the list collects the responses."""
         answers: list[Answer] = []
-        async with asyncio.TaskGroup() as tasks:
-            task = tasks.create_task(self._probe(answers))
+        async with background(self._probe(answers)):
             yield answers
-            task.cancel()
 
     async def stream(self, tokens: int, into: Stream, token_s: float | None = None) -> None:
         """Request a streamed completion and read it to its end, even if it is cut."""
@@ -137,6 +135,22 @@ class Client:
         while True:
             answers.append(await self.ask())
             await asyncio.sleep(PROBE_S)
+
+
+@contextlib.asynccontextmanager
+async def background(*jobs: Coroutine[None, None, None]) -> AsyncIterator[None]:
+    """Run jobs during the block. Unlike a `TaskGroup`, this wraps no error of the block."""
+    failure = None
+    async with asyncio.TaskGroup() as group:
+        tasks = [group.create_task(job) for job in jobs]
+        try:
+            yield
+        except Exception as error:  # noqa: BLE001 - it is raised again outside the group
+            failure = error
+        for task in tasks:
+            task.cancel()
+    if failure is not None:
+        raise failure
 
 
 def _read_event(line: bytes, into: Stream) -> None:

@@ -2,18 +2,22 @@
 
 import asyncio
 import signal
+import subprocess
 import sys
 import tempfile
+from functools import partial
 from pathlib import Path
 
 import aiohttp
 import click
 
 from sidecar import clock
-from sidecar.cli.demo.claims import BrokenError, Claims
+from sidecar.cli.demo.claims import Claims
 from sidecar.cli.demo.fleet import DemoFleet, policy_text
 from sidecar.cli.demo.serving import serve_until_interrupted
+from sidecar.cli.demo.stall_watch import StallWatch
 from sidecar.cli.demo.stay import stay
+from sidecar.cli.demo.verdict import BROKEN, HELD, TOO_BUSY, judge
 from sidecar.cli.http_client import curl_command
 from sidecar.cli.local_fleet.fleet import running
 from sidecar.cli.output import console
@@ -62,6 +66,9 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     fleet consists of three Valkey servers, an authority, a sidecar and a small OpenAI-compatible
     upstream, all on loopback ports. The exit status is 0 only if every claim holds.
 
+    On a busy machine, a lease can expire in the middle of a step. The command then repeats the
+    step. Exit status 1: a claim is broken. 75: the machine was too busy to check all claims.
+
     With --keep or --stay, the command prints the address of a web page with buttons that cause
     and repair these faults while tokens stream. The address contains the token for the buttons,
     and works only on this machine.
@@ -81,40 +88,62 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     fleet = DemoFleet(folder.resolve(), has_console=keep)
     with running(fleet):
         console.print_text(f"files: {fleet.folder}")
+        _start(fleet, has_parents=keep)
+        result = asyncio.run(check_claims(fleet))
+        if keep and result == HELD:
+            wait_for_interrupt(fleet)
+    if result == TOO_BUSY:
+        raise _too_busy(fleet)
+    if result == BROKEN:
+        console.print_text("", f"a claim does not hold; logs are in {fleet.folder}", err=True)
+    sys.exit(console.OK if result == HELD else console.FAILURE)
+
+
+def _start(fleet: DemoFleet, *, has_parents: bool) -> None:
+    try:
         fleet.prepare()
-        if keep:  # the console then has a family of decisions from the start
+        if has_parents:  # the console then has a family of decisions from the start
             second = policy_text(lists_models=False, has_parents=True)
             (fleet.folder / "policy-2.yaml").write_text(second)
         fleet.start()
-        fleet.wait_for_beat()
-        all_hold = asyncio.run(check_claims(fleet))
-        if keep and all_hold:
-            wait_for_interrupt(fleet)
-    if not all_hold:
-        console.print_text("", f"a claim does not hold; logs are in {fleet.folder}", err=True)
-    sys.exit(console.OK if all_hold else console.FAILURE)
+    except subprocess.TimeoutExpired:
+        raise _too_busy(fleet) from None
+    fleet.wait_for_beat()
 
 
-async def check_claims(fleet: DemoFleet) -> bool:
-    """Check the claims until one does not hold, print them, and return whether all hold."""
+def _too_busy(fleet: DemoFleet) -> console.CliError:
+    return console.CliError(
+        f"demo: this machine is too busy for leases of {fleet.timing.ttl / 1000:g} s, so not all "
+        f"claims were checked; run the demo again when it has less to do; logs: {fleet.folder}",
+        console.INCOMPLETE,
+    )
+
+
+async def check_claims(fleet: DemoFleet) -> str:
+    """Check and print the claims while they hold, and return the result of the last one."""
     rows: list[tuple[object, ...]] = []
+    watch, result = StallWatch(fleet), HELD
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=REQUEST_S, sock_read=REQUEST_S)
     async with aiohttp.ClientSession(timeout=timeout) as session:
-        claims = Claims(fleet, session).all
-        for number, (title, check) in enumerate(claims, start=1):
-            console.print_text(f"[{number}/{len(claims)}] {title} ... ", newline=False)
-            started = clock.now().boot
-            try:
-                seen, bound = await check()
-            except BrokenError as broken:
-                console.print_text("BROKEN")
-                rows.append((number, title, str(broken), "-", "BROKEN"))
-                break
-            console.print_text(f"ok ({(clock.now().boot - started) / 1e9:.1f} s)")
-            rows.append((number, title, seen, bound, "ok"))
+        claims = Claims(fleet, session, watch).all
+        with watch.running():
+            for number, (title, check) in enumerate(claims, start=1):
+                label = f"[{number}/{len(claims)}] {title} ... "
+                console.print_text(label, newline=False)
+                started = clock.now().boot
+                verdict = await judge(check, watch.take_stall, partial(_print_repeat, label))
+                result, spent_s = verdict.result, (clock.now().boot - started) / 1e9
+                console.print_text(f"ok ({spent_s:.1f} s)" if result == HELD else result)
+                rows.append((number, title, verdict.seen, verdict.bound, result))
+                if result != HELD:
+                    break
     console.print_text()
     console.table(("", "step", "seen", "bound", "held"), rows)
-    return all(row[-1] == "ok" for row in rows)
+    return result
+
+
+def _print_repeat(label: str, problem: str) -> None:
+    console.print_text(f"repeating: {problem}", label, newline=False)
 
 
 def wait_for_interrupt(fleet: DemoFleet) -> None:

@@ -47,6 +47,14 @@ class Finished:
     err: str
 
 
+class CommandError(CliError):
+    """An `epochgate` command has ended with the exit status `status`."""
+
+    def __init__(self, message: str, status: int) -> None:
+        super().__init__(message)
+        self.status = status
+
+
 class Fleet:
     """Three peers, an authority and an upstream in one folder; sidecars are added by name.
 
@@ -215,31 +223,29 @@ class Fleet:
         """Run an `epochgate` command that has to succeed, and return its output.
 
         Raises:
-            CliError: the command failed; the message contains its output.
+            CommandError: the command failed; the message contains its output.
         """
         done = self.run(*arguments)
         if done.status:
             output = done.err.strip() or done.out.strip()
-            raise CliError(f"epochgate {arguments[0]}: {output}")
+            raise CommandError(f"epochgate {arguments[0]}: {output}", done.status)
         return done.out
 
     def newest_beat(self) -> beat.BeatBody | None:
         """Return the newest beat on any peer, without checking its signature."""
-        beats = [
-            canonical.load(
-                envelope.parse(raw, beat.MAX_BYTES).unverified_payload,
-                beat.BeatBody,
-                beat.MAX_BYTES,
-            )
-            for peer in self.peers
-            for raw in peer.beats(self.domain).values()
-        ]
+        beats = [read_beat(raw) for peer in self.peers for raw in peer.beats(self.domain).values()]
         return max(beats, key=lambda body: body.issued_at, default=None)
 
     def close(self) -> None:
         """Close the connections to the peers."""
         for peer in self.peers:
             peer.client.close()
+
+
+def read_beat(raw: bytes) -> beat.BeatBody:
+    """Return what a beat says, without checking its signature."""
+    payload = envelope.parse(raw, beat.MAX_BYTES).unverified_payload
+    return canonical.load(payload, beat.BeatBody, beat.MAX_BYTES)
 
 
 def run_command(folder: Path, *arguments: str) -> Finished:

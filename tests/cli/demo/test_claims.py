@@ -1,15 +1,19 @@
 """The demo: all its claims hold, and `--stay` leaves valid files."""
 
+import contextlib
+import os
 import re
+import select
+import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import aiohttp
 import pytest
 
 from sidecar.cli.demo import stay
-from sidecar.cli.demo.claims import BrokenError, expect
 from sidecar.cli.demo.client import Client, Stream, _message, _read_event
 from sidecar.cli.demo.fleet import DemoFleet
 from sidecar.config import read
@@ -17,25 +21,91 @@ from sidecar.config import read
 DEMO_S = 300  # on a busy machine
 
 
-def test_every_claim_of_the_demo_holds(tmp_path):
-    command = [sys.executable, "-m", "sidecar", "demo", "--dir", str(tmp_path / "demo")]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as demo:
+def run_demo(folder, disturb=lambda _line, _pid: None):
+    """Return the exit status and the output. `disturb` gets each line as soon as its step runs."""
+    command = [sys.executable, "-m", "sidecar", "demo", "--dir", str(folder)]
+    output = b""
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as demo:
         try:
-            output, _ = demo.communicate(timeout=DEMO_S)
+            while select.select([demo.stdout], [], [], DEMO_S)[0] and (new := demo.stdout.read1()):
+                output += new
+                if output.endswith(b" ... "):
+                    disturb(output.decode().splitlines()[-1], demo.pid)
+            demo.wait(DEMO_S)
         finally:
             demo.terminate()  # a demo that takes too long ends its processes then
-    assert demo.returncode == 0, output
+    return demo.returncode, output.decode()
+
+
+def child_of(pid, text):
+    """Wait for a process of a demo whose command line contains a text, and return its ID."""
+    command = ["pgrep", "--oldest", "--parent", str(pid), "--full", text]
+    deadline = time.monotonic() + 30
+    while not (found := subprocess.run(command, capture_output=True, check=False).stdout):
+        assert time.monotonic() < deadline, f"no process {text!r}"
+    return int(found)
+
+
+def pause(ids, seconds):
+    try:
+        for pid in ids:
+            os.kill(pid, signal.SIGSTOP)
+        time.sleep(seconds)  # the length of the pause is what is tested
+    finally:
+        for pid in ids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGCONT)
+
+
+def test_a_step_in_which_a_process_stalls_is_repeated_and_breaks_no_claim(tmp_path):
+    stalls = {
+        "[3/": (["run sidecar"], 6),
+        "[5/": (["run authority"], 2.5),
+        "[7/": (["run authority", "halt --config"], 2.5),  # the lease expires before the halt
+        "[8/": (["run authority"], 8),
+    }
+
+    def disturb(line, pid):
+        if stall := stalls.pop(line[:3], None):
+            pause([child_of(pid, text) for text in stall[0]], stall[1])
+
+    status, output = run_demo(tmp_path, disturb)
+    assert (status, "BROKEN" in output, stalls) == (0, False, {}), output
+    assert re.search(r"^\[5/9].* repeating: .* denied, but .* stalled", output, re.MULTILINE)
+
+
+def test_a_machine_that_stays_busy_is_named_with_a_status_of_its_own(tmp_path):
+    def disturb(line, pid):
+        if line.startswith("[4/"):
+            os.kill(child_of(pid, "run authority"), signal.SIGSTOP)
+
+    status, output = run_demo(tmp_path, disturb)
+    assert (status, "BROKEN" in output) == (75, False), output
+    assert "authority stalled" in output
+    assert "this machine is too busy" in output
+
+
+def test_a_gate_that_fails_while_nothing_stalls_breaks_its_claim(tmp_path):
+    killed = []
+
+    def disturb(line, pid):
+        if line.startswith("[2/") and not killed:
+            killed.append(child_of(pid, "run sidecar"))
+            os.kill(killed[0], signal.SIGKILL)
+
+    status, output = run_demo(tmp_path, disturb)
+    assert status == 1, output
+    assert re.search(r"^2 .* BROKEN$", output, re.MULTILINE)
+
+
+def test_every_claim_of_the_demo_holds(tmp_path):
+    status, output = run_demo(tmp_path / "demo")
+    assert status == 0, output
     assert len(re.findall(r"^\d .* ok$", output, re.MULTILINE)) == 9
     commands = (tmp_path / "demo" / "commands.sh").read_text()
     for command in ("trust init", "epoch issue", "halt", "clear", "audit verify"):
         assert f"epochgate {command}" in commands
     assert not (tmp_path / "demo" / "console.yaml").exists()
-
-
-def test_a_claim_that_does_not_hold_is_an_error() -> None:
-    expect(holds=1, otherwise="unused")
-    with pytest.raises(BrokenError, match="seen instead"):
-        expect(holds=None, otherwise="seen instead")
 
 
 def test_an_error_body_gives_its_message() -> None:
