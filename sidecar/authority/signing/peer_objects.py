@@ -13,7 +13,7 @@ Rules:
 """
 
 import asyncio
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -25,7 +25,6 @@ from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
-from sidecar.core.issuer.state import DOCUMENTS_MAX
 from sidecar.core.objects import beat, halt
 from sidecar.core.objects import epoch as epochs
 from sidecar.core.objects.beat import Beat
@@ -39,6 +38,7 @@ from sidecar.core.reason import ProtocolError
 P = TypeVar("P", bound=PeerLike)
 
 READ_MAX_BYTES = 4 * 1024 * 1024
+TRUST_BATCH = 32  # trust documents in one read; a halt may wait for all that follow the file
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
 
 OK = peer_failures.OK
@@ -78,23 +78,29 @@ async def find_newest_trust(
         TooFewPeersError: fewer peers answered.
         CeremonyError: two documents with the same number follow one document.
     """
-    for _ in range(DOCUMENTS_MAX):
-        key = redis_keys.trust_key(trust.domain, trust.version + 1)
-        envelopes, results = await read_unverified(peers, (key,))
+    count = 1  # most files are current
+    while True:
+        versions = range(trust.version + 1, trust.version + 1 + count)
+        keys = tuple(redis_keys.trust_key(trust.domain, version) for version in versions)
+        answers, results = await _read(peers, keys, ())
         peers = answering(peers, results, required)
-        found_next = [
-            successor for raw in envelopes if (successor := _open_successor(trust, raw, now))
-        ]
-        following = {successor.sha256: successor for successor in found_next}
-        if len(following) > 1:
-            raise CeremonyError(
-                f"two valid trust documents have number {trust.version + 1}; root keys signed "
-                "both; find out which one is intended"
-            )
-        if not following:
-            break
-        (trust,) = following.values()
-    return trust
+        for key in keys:
+            raws = {raw for reply in answers.values() for raw in reply.get(key, ())}
+            if (successor := _find_successor(trust, raws, now)) is None:
+                return trust
+            trust = successor
+        count = TRUST_BATCH
+
+
+def _find_successor(trust: Trust, raws: Iterable[bytes], now: WallMs) -> Trust | None:
+    opened = filter(None, (_open_successor(trust, raw, now) for raw in sorted(raws)))
+    following = {successor.sha256: successor for successor in opened}
+    if len(following) > 1:
+        raise CeremonyError(
+            f"two valid trust documents have number {trust.version + 1}; root keys signed both; "
+            "find out which one is intended"
+        )
+    return next(iter(following.values()), None)
 
 
 def _open_successor(trust: Trust, raw: bytes, now: WallMs) -> Trust | None:

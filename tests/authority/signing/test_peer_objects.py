@@ -11,7 +11,7 @@ from sidecar.core import canonical
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
-from tests import builders
+from tests import builders, rotation
 from tests.builders import NOW
 from tests.valkey import ValkeyServer
 
@@ -143,3 +143,16 @@ async def test_the_orders_of_all_peers_are_merged(
     found = await peer_orders.read_all_orders(peers, trust, NOW)
     assert {order.sha256 for order in found.orders.orders} == {order.sha256 for order in made}
     assert [result == OK for result in found.results.values()] == [True, True, False]
+
+
+async def test_a_long_chain_of_trust_documents_is_followed_in_a_few_reads(
+    peers: list[Peer], trust: Trust, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    newest, reads = trust, []
+    for number in range(100):
+        newest = rotation.make_successor(newest)
+        key = redis_keys.trust_key(trust.domain, newest.version)
+        await peer_objects.publish([peers[number % 3]], [("SET", key, newest.raw)])
+    monkeypatch.setattr(Peer, "read", lambda *args, read=Peer.read: reads.append(1) or read(*args))
+    assert await peer_objects.find_newest_trust(peers, trust, NOW, 3) == newest
+    assert len(reads) <= 5 * len(peers)
