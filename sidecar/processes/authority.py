@@ -23,6 +23,7 @@ from sidecar.authority import (
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
 from sidecar.authority.evidence import download
+from sidecar.authority.growth.watch import GrowthWatch
 from sidecar.authority.instances.keeper import PEER_TIMEOUT_MS
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
@@ -133,7 +134,9 @@ async def _serve(
     peers = tuple(open_peers(config.peers, PEER_TIMEOUT_MS).values())
     evidence = EvidenceKeeper(config.state_dir, driver, peers, log_key, log)
     shutdown = finish_start(log)
-    status = _status_app(driver, expiries, shutdown)
+    peers = tuple(open_peers(config.peers, START_TIMEOUT_MS).values())
+    growth = GrowthWatch(config.state_dir, peers, lambda: (driver.trust, driver.key.key_id))
+    status = _status_app(driver, expiries, growth, shutdown)
     status.router.add_routes([download.route(config.state_dir)])
     async with AsyncExitStack() as ports, asyncio.TaskGroup() as tasks:
         runner = await listen(status, config.status, log)
@@ -153,6 +156,7 @@ async def _serve(
                 driver.collections.run(),
                 archive.run(),
                 evidence.run(),
+                growth.run(),
                 clock_check.watch(driver, clocks, config.beat.interval_ms, clock.now),
                 *(run() for run in more_jobs),
             )
@@ -178,7 +182,9 @@ def _open_archive(config: AuthorityConfig, driver: IssuerDriver, log: Log) -> Ar
     return archive
 
 
-def _status_app(driver: IssuerDriver, expiries: ExpiryWatch, shutdown: Shutdown) -> web.Application:
+def _status_app(
+    driver: IssuerDriver, expiries: ExpiryWatch, growth: GrowthWatch, shutdown: Shutdown
+) -> web.Application:
     def describe(members: Sequence[Member] | None = None) -> state_route.Rows:
         return fleet.rows(driver.fleet, driver.covered_instances, clock.now(), members)
 
@@ -186,10 +192,13 @@ def _status_app(driver: IssuerDriver, expiries: ExpiryWatch, shutdown: Shutdown)
         figures = authority_metrics.state(driver.status, rows)
         return {**figures, "beat_key": driver.key.key_id, "expiries": expiries.state()}
 
+    metrics = authority_metrics.AuthorityMetrics(
+        driver.status, expiries.entries, lambda: growth.shares
+    )
     routes = status_port.build(
         not_ready=lambda: None if driver.status.is_ready else Reason.NOT_SYNCED,
         state=lambda: state(describe()),
-        metrics=authority_metrics.AuthorityMetrics(driver.status, expiries.entries).render,
+        metrics=metrics.render,
         draining=shutdown.requested.is_set,
     )
     others = {path: route for path, route in routes.items() if path != state_route.PATH}

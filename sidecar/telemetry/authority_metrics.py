@@ -57,9 +57,16 @@ class AuthorityMetrics(process_metrics.ProcessMetrics):
     Args:
         figures: The figures, read at each scrape.
         expiries: Returns what expires, at each scrape.
+        shares: Returns the used share of each limit, at each scrape.
     """
 
-    def __init__(self, figures: Figures, expiries: expiry_metrics.Source = tuple) -> None:
+    def __init__(
+        self,
+        figures: Figures,
+        expiries: expiry_metrics.Source = tuple,
+        shares: Callable[[], Mapping[str, float]] = dict,
+    ) -> None:
+        self._shares = shares
         self._expiries = expiries
         self._figures = figures
 
@@ -73,6 +80,7 @@ class AuthorityMetrics(process_metrics.ProcessMetrics):
         yield from self._beat_series()
         yield from self._fleet_series()
         yield from self._fault_series()
+        yield self._limit_gauge()
         yield from expiry_metrics.series(self._expiries())
         yield from process_metrics.series()
 
@@ -135,6 +143,17 @@ class AuthorityMetrics(process_metrics.ProcessMetrics):
             "Reports of sidecars that the authority has verified.",
             now.reports_verified,
         )
+
+    def _limit_gauge(self) -> Gauge:
+        used = Gauge(
+            "epochgate_authority_limit_used_ratio",
+            "Used share of a limit of something that grows with time, such as `orders` or "
+            "`peer-memory`; the highest among all peers and authorities.",
+            "limit",
+        )
+        for limit, share in sorted(self._shares().items()):
+            used.set(share, limit)
+        return used
 
     def _fault_series(self) -> Iterator[Counter | Gauge]:
         now = self._figures

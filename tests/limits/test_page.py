@@ -6,6 +6,8 @@ from sidecar import bounded_read
 from sidecar.audit_report.filing import stored
 from sidecar.audit_report.logs import remembered
 from sidecar.authority import fleet as command_reads
+from sidecar.authority import witness_store
+from sidecar.authority.growth import limits
 from sidecar.authority.instances import day_list
 from sidecar.bounded_read import Limit, show_size
 from sidecar.cli import proof, status
@@ -14,7 +16,7 @@ from sidecar.cli.policy.replay.access_log import source
 from sidecar.config import problem, yaml_document
 from sidecar.config.as_written import yaml_limits
 from sidecar.core import canonical
-from sidecar.core.issuer import fleet
+from sidecar.core.issuer import fleet, state
 from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_search
 from sidecar.core.log import note, record
 from sidecar.core.objects import beat, epoch, halt, report, trust
@@ -80,3 +82,15 @@ def test_the_tables_have_exactly_the_limits_of_the_code():
         **{what: show_size(size) for what, size in SIZES.items()},
         **{what: f"{count:,}" for what, count in COUNTS.items()},
     }
+
+
+def test_the_table_of_what_grows_has_the_limits_of_the_code():
+    page = (ROOT / "docs" / "limits.md").read_text()
+    for words in (
+        *(f"`{limit}`" for limit in limits.Limit),
+        f"From {limits.REFUSAL_SHARE * 100:.0f} % on",
+        f"| at most {limits.GOVERNANCE_RECORDS_MAX:,} records |",
+        f"| at most {witness_store.LOGS_MAX:,} logs",
+        f"| the newest {state.DOCUMENTS_MAX:,} |",
+    ):
+        assert words in page

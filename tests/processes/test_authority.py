@@ -160,6 +160,12 @@ async def test_the_status_port_shows_whether_beats_are_accepted(
         assert state["beat"]["acks"] == 3
     async with world.session.get(base + "/metrics") as response:
         assert "epochgate_authority_epoch_number 1.0" in await response.text()
+    async with asyncio.timeout(LIMIT_S):
+        while True:
+            async with world.session.get(base + "/metrics") as response:
+                if 'epochgate_authority_limit_used_ratio{limit="orders"}' in await response.text():
+                    break
+            await asyncio.sleep(0.01)
     assert authorities[0].end() == 0
     assert [fact["event"] for fact in authorities[0].facts()][-1] == "stopped"
 

@@ -3,6 +3,7 @@
 import inspect
 import re
 
+from sidecar.authority.growth import peer_usage
 from sidecar.core.issuer.standby import claim
 from sidecar.core.peers import pod_keys, redis_keys
 from tests.paths import ROOT
@@ -15,6 +16,7 @@ PLACEHOLDERS = {
 }  # fmt: skip
 NAMING_FILES = {
     "core/peers/redis_keys.py", "core/peers/pod_keys.py", "core/issuer/standby/claim.py",
+    "authority/growth/peer_usage.py",
 }  # fmt: skip
 
 
@@ -31,6 +33,7 @@ def keys_in_code():
     ]
     for make in (*makers, claim.claims_key):
         yield make(*(PLACEHOLDERS[name] for name in inspect.signature(make).parameters))
+    yield peer_usage.state_key("DOMAIN", "K", "LIMIT")
     pod = pod_keys.PodKeys("DOMAIN", "SERVICE", "NAME")
     for kind in pod_keys.Kind:
         key = getattr(pod, kind.value)

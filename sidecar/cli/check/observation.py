@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
 from sidecar import clock
+from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import lost_epoch, peer_objects, peer_orders, service_entries
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, ServiceEntries
 from sidecar.authority.signing.object_signer import CeremonyError
@@ -77,6 +78,7 @@ class Observation:
         has_wrong_account: Whether the account cannot list the reports, as that of a sidecar.
         lost_epoch: Which epoch the fleet uses although the peers lack it, or None.
         lost_orders: The sidecars that know halts or clears which the peers lack.
+        usage: How much is used of each limit of what grows with time, as far as the peers tell.
     """
 
     trust: Trust
@@ -96,6 +98,7 @@ class Observation:
     has_wrong_account: bool = False
     lost_epoch: str | None = None
     lost_orders: list[str] = field(default_factory=list)
+    usage: list[limits.Usage] = field(default_factory=list)
 
     def plans(self) -> dict[str, EpochPlan]:
         """Return service -> its files, as far as peers have them; "" has the default."""
@@ -134,6 +137,9 @@ async def observe(peers: Sequence[Peer], pinned: Trust) -> Observation:
     seen.lost_epoch = await lost_epoch.find_lost_epoch(working, seen.trust, bodies, now)
     reports = (one.body for one in seen.sidecars.values())
     seen.lost_orders = await peer_orders.find_lost_orders(working, seen.trust, reports)
+    # An account that may not run INFO is that of a sidecar, and may not read the usage either.
+    by_peer = await peer_usage.read_usage([p for p in working if seen.servers[p.id]], seen.trust)
+    seen.usage = limits.highest(one for found in by_peer.values() for one in found)
     return seen
 
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Sequence
 
+from sidecar.authority.growth.limits import client_bytes as client_bytes  # noqa: PLC0414
 from sidecar.bounded_read import KIB, MIB
 from sidecar.cli import bundled_files
 from sidecar.core import readable
@@ -33,11 +34,6 @@ def connections_of(builds: Iterable[str]) -> int:
     """Return the lowest `maxclients` for sidecars with these versions."""
     is_older = [not readable.is_at_least(build, ONE_CONNECTION_SINCE) for build in builds]
     return connections(len(is_older), sum(is_older))
-
-
-def client_bytes(maxclients: int) -> int:
-    """Return the `maxmemory-clients` for this number of connections."""
-    return 16 * MIB + 32 * KIB * maxclients
 
 
 def memory_bytes(maxclients: int, sidecars: int) -> int:
