@@ -166,6 +166,9 @@ class Connection(Owner, Protocol):
     def drop_upstream(self) -> None:
         """Abort this client's upstream connection."""
 
+    def close_upstream(self) -> None:
+        """Close this client's upstream connection after a normal end."""
+
     def on_upstream_connected(self, upstream: UpstreamConnection | None) -> None:
         """Go on with the exchange that waits for an upstream connection; None if it failed."""
 

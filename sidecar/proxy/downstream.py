@@ -168,6 +168,13 @@ class DownstreamConnection(LingeringClose):
             self._upstream = None
         self._upstream_full = False
 
+    def close_upstream(self) -> None:
+        """Close this client's upstream connection after a normal end."""
+        if self._upstream is not None:
+            self._upstream.close()
+            self._upstream = None
+        self._upstream_full = False
+
     def on_upstream_connected(self, upstream: UpstreamConnection | None) -> None:
         """Go on with the exchange that waits for an upstream connection; None if it failed."""
         self._upstream = upstream

@@ -96,7 +96,7 @@ class Exchange(RecordedExchange):
     def _connect(self, address: Address) -> None:
         if self._connect_attempts < CONNECT_ATTEMPTS_MAX:
             self._connect_attempts += 1
-            self._context.pool.connect(address, self._on_connected)
+            self._connecting = self._context.pool.connect(address, self._on_connected)
         else:
             self.on_connect_failure()
 
@@ -183,6 +183,7 @@ class Exchange(RecordedExchange):
             self._deny(Denial(reason, context.gate.snapshot), now)
 
     def _on_connected(self, upstream: UpstreamConnection | None) -> None:
+        self._connecting = None
         if not self._has_ended:
             self._connection.on_upstream_connected(upstream)
         elif upstream is not None:
@@ -337,11 +338,16 @@ class Exchange(RecordedExchange):
         head = response.head
         assert head is not None
         unsent = self._request_body.paused or not self._request_body.done
-        unusable = response.has_surplus or unsent or not head.keep_alive
-        if upstream is not None and not (upstream.lost or upstream.full or unusable):
-            upstream.release(now, head.idle_s)
-        else:
+        if upstream is None or upstream.lost or upstream.full or unsent:
             self._connection.drop_upstream()
+        elif (
+            response.has_surplus
+            or not head.keep_alive
+            or (self._request.head.has_body and upstream.has_queued_bytes)  # an early response
+        ):
+            self._connection.close_upstream()
+        else:
+            upstream.release(now, head.idle_s)
         if unsent:
             self._request_body.close()  # the upstream will not read the rest
         self._finish_if_sent(now)

@@ -5,6 +5,8 @@
   length is missing. A client that reads an event stream gets a last event with the reason.
 """
 
+import asyncio  # noqa: TC003 (the compiled class needs it)
+
 from sidecar.core.decision.gate import Denial, Exempt, Permit
 from sidecar.core.decision.problem import REROUTED, Problem
 from sidecar.core.instant import Now
@@ -31,7 +33,7 @@ class RecordedExchange:
     """
 
     __slots__ = (
-        "_connect_attempts", "_connection", "_context", "_decision", "_decision_id",
+        "_connect_attempts", "_connecting", "_connection", "_context", "_decision", "_decision_id",
         "_drain_deadline", "_first_byte_ns", "_has_ended", "_overhead_ns", "_request",
         "_request_body", "_response", "_started_ns", "_total_deadline", "_unsent_body", "_upstream",
         "_was_resent", "sent",
@@ -53,6 +55,7 @@ class RecordedExchange:
         self._first_byte_ns = 0
         self._has_ended = False
         self._connect_attempts = 0
+        self._connecting: asyncio.Task[None] | None = None  # the attempt that is running
         self._total_deadline = 0
         self._drain_deadline = 0  # boot time at which a drain ends; 0 while no drain is running
         self._unsent_body = b""  # read for an upstream connection that closed before the first byte
@@ -182,6 +185,8 @@ class RecordedExchange:
         if self._has_ended:
             return
         self._has_ended = True
+        if self._connecting is not None:
+            self._context.pool.abandon(self._connecting)
         if not self._response.done:  # otherwise `_complete` has closed the body
             self._request_body.close()
         context, took_ns = self._context, now.boot - self._started_ns if self._started_ns else 0

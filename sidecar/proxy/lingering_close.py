@@ -11,18 +11,13 @@ Source: RFC 9112 section 9.
 """
 
 import asyncio
-import fcntl
 import select
-import socket
-import struct
-import termios
-from contextlib import suppress
 from typing import Any
 
 from sidecar.core.decision.gate import Denial
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy import mirror
+from sidecar.proxy import mirror, send_queue
 from sidecar.proxy.connection_limit import Admission
 from sidecar.proxy.context import Outcome, ProxyContext
 from sidecar.proxy.error_forms.caller import caller_of_refused
@@ -32,9 +27,7 @@ from sidecar.proxy.min_data_rate import MinDataRate
 
 DISCARD_MAX_BYTES = 64 * 1024
 TRACEPARENT_BYTES = 55  # version, trace ID, span ID and flags
-RESET_ON_CLOSE = struct.pack("ii", 1, 0)  # SO_LINGER of 0 s: the kernel sends RST instead of FIN
 
-_INT = struct.Struct("i")
 _CLOSED_BY_CLIENT: int = getattr(select, "POLLRDHUP", select.POLLHUP)  # Linux, or macOS
 
 
@@ -109,8 +102,7 @@ class LingeringClose(asyncio.Protocol):
         self._ending = True
         sock: Any = self._transport.get_extra_info("socket")
         if sock is not None:
-            with suppress(OSError):  # macOS refuses options after the client has reset it
-                sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, RESET_ON_CLOSE)
+            send_queue.set_linger(sock, send_queue.RESET_ON_CLOSE)
         self._transport.abort()
 
     def evict(self) -> None:
@@ -127,11 +119,7 @@ class LingeringClose(asyncio.Protocol):
     def _undelivered_bytes(self) -> int:
         """Return how many bytes wait for the client, both here and in the kernel."""
         sock: Any = self._transport.get_extra_info("socket")
-        try:
-            (queued,) = _INT.unpack(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, bytes(_INT.size)))
-        except OSError:
-            queued = 0  # the connection has closed, or this is macOS
-        return self._unsent_bytes + int(queued)
+        return self._unsent_bytes + (send_queue.queued_bytes(sock) or 0)
 
     def _is_client_gone(self) -> bool:
         """Ask the kernel whether the client has closed the connection."""

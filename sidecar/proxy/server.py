@@ -4,19 +4,21 @@
   gate, and decides. One timer runs until the lease expires and one ticks every `TICK_S` for all
   other timeouts, so no request needs a timer of its own.
 * The tick checks the lease as well, because a change of the wall clock doesn't move timers.
-* Both timers run only while a client is connected.
+* Both timers run only while a client is connected, or bytes wait for an upstream in the kernel.
 """
 
 import asyncio
 import socket
 from collections.abc import Sequence
+from dataclasses import replace
 
 from sidecar.clock import Clock
 from sidecar.config import sections
 from sidecar.config.sections import Address, UnixAddress
 from sidecar.core.decision.gate import Gate, closed_reason, same_decisions
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.core.instant import NS_PER_MS
+from sidecar.core.instant import NS_PER_MS, Now
+from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.proxy.connection_limit import Connections
 from sidecar.proxy.context import Observer, ProxyContext, Recorder
@@ -177,14 +179,15 @@ class Server:
             connection.drain()
 
     async def wait_idle(self, timeout_ms: int) -> bool:
-        """Wait until no exchange is running.
+        """Wait until no exchange is running, and the upstreams have all that was sent.
 
         Returns:
             False if exchanges were still running after `timeout_ms`.
         """
         try:
             async with asyncio.timeout(timeout_ms / 1000):
-                while self._context.in_flight:  # noqa: ASYNC110 (an event costs time per exchange)
+                # An event would cost time for each exchange.
+                while self._context.in_flight or self._pool.delivering:  # noqa: ASYNC110
                     await asyncio.sleep(WAIT_STEP_S)
         except TimeoutError:
             return False
@@ -196,6 +199,7 @@ class Server:
         now = self._context.clock()
         for connection in tuple(self._connections):
             connection.stop(now)
+        self._pool.cut_deliveries()
         await self._wait_delivered()
         self._stop_timers()
         for connection in tuple(self._connections):
@@ -226,8 +230,16 @@ class Server:
         now = self._context.clock()
         if same_decisions(snapshot, self._last_snapshot) and closed_reason(snapshot, now) is None:
             return  # nothing has changed that could end an exchange
+        if self._pool.delivering and self._ends_deliveries(snapshot, now):
+            self._pool.cut_deliveries()
         for connection in tuple(self._connections):
             connection.recheck(now)
+
+    def _ends_deliveries(self, snapshot: Snapshot, now: Now) -> bool:
+        """Return whether the rules have changed, or the gate is closed except for a shutdown."""
+        holds = tuple(hold for hold in snapshot.holds if hold.reason is not Reason.DRAINING)
+        is_closed = closed_reason(replace(snapshot, holds=holds), now) is not None
+        return is_closed or not same_decisions(snapshot, self._last_snapshot)
 
     def _schedule_expiry(self, snapshot: Snapshot) -> None:
         if self._expiry_timer is not None:
@@ -250,7 +262,7 @@ class Server:
         self._schedule_expiry(snapshot)
 
     def _on_tick(self) -> None:
-        if not len(self._connections):
+        if not len(self._connections) and not self._pool.delivering:
             self._pool.idle.clear()
             self._stop_timers()
             return
@@ -258,5 +270,6 @@ class Server:
         self._recheck_exchanges(self._context.gate.snapshot)
         now = self._context.clock()
         self._pool.idle.clear()
+        self._pool.close_delivered(now)
         for connection in tuple(self._connections):
             connection.tick(now)

@@ -8,16 +8,21 @@
 * If the policy demands strict recording, the response is read only after the decision is on disk.
 * Before the connection is reused, `can_send` asks the kernel whether the upstream has closed it or
   sent something. The event loop may not have reported that yet.
+* The socket is set to discard its send queue when it is closed, so the upstream gets nothing more
+  after a cut, or after the process was killed. Only an empty queue lets it close without a reset.
+* If an exchange ends normally while bytes still wait in the kernel, `close` keeps the socket in the
+  pool until the upstream has taken them, so that a later cut can still discard them.
 """
 
 import asyncio
 import select
-from typing import Protocol, cast
+from typing import Any, Protocol, cast
 
 from sidecar.clock import Clock
 from sidecar.core.decision.gate import Exempt, Permit
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
+from sidecar.proxy import send_queue
 from sidecar.proxy.upstream.keep_alive import KeepAlive
 
 RESENDABLE_METHODS = frozenset({b"GET", b"HEAD"})  # they have no body and no side effects
@@ -55,6 +60,9 @@ class OwningPool(Protocol):
     def forget(self, upstream: "UpstreamConnection") -> None:
         """Remove a connection that has closed."""
 
+    def keep_until_delivered(self, upstream: "UpstreamConnection") -> None:
+        """Take a connection whose exchange has ended while bytes wait in the kernel."""
+
 
 class UpstreamConnection(asyncio.Protocol):
     """A connection to an upstream.
@@ -68,9 +76,9 @@ class UpstreamConnection(asyncio.Protocol):
     """
 
     __slots__ = (
-        "_backlog_bytes", "_busy", "_idle_since", "_is_counted", "_keep_alive", "_owner", "_poll",
-        "_pool", "_response_paused", "_transport", "address", "answered", "full", "lost",
-        "requests",
+        "_backlog_bytes", "_busy", "_idle_since", "_is_counted", "_is_delivering", "_keep_alive",
+        "_owner", "_poll", "_pool", "_response_paused", "_socket", "_transport", "address",
+        "answered", "full", "lost", "requests",
     )  # fmt: skip
 
     def __init__(self, address: Address, pool: OwningPool, keep_alive: KeepAlive) -> None:
@@ -85,7 +93,9 @@ class UpstreamConnection(asyncio.Protocol):
         self._owner: Owner | None = None
         self._busy = False
         self._is_counted = False
+        self._is_delivering = False  # whether the pool keeps it after `close`
         self._response_paused = False
+        self._socket: Any = None
         self.full = False
         self.lost = False
         self._transport: asyncio.Transport
@@ -139,6 +149,13 @@ class UpstreamConnection(asyncio.Protocol):
         asyncio reports only when the whole buffer has left.
         """
         return self.full and self._transport.get_write_buffer_size() < self._backlog_bytes
+
+    @property
+    def has_queued_bytes(self) -> bool:
+        """Whether bytes wait in the kernel that the upstream can still get."""
+        if not send_queue.queued_bytes(self._socket):
+            return False
+        return not any(events & select.POLLERR for _, events in self._poll.poll(0))
 
     def send(self, decision: Permit | Exempt, data: bytes, owner: Owner) -> bool:
         """Send the beginning of a request.
@@ -204,11 +221,30 @@ class UpstreamConnection(asyncio.Protocol):
             self.abort()
 
     def abort(self) -> None:
-        """Close the connection at once, without a callback to the owner."""
+        """Close the connection at once and discard what waits. The owner gets no callback."""
         self._owner = None
         self._busy = False
         self.lost = True
+        if not self._transport.is_closing() and send_queue.queued_bytes(self._socket) == 0:
+            # Nothing is left to discard, and many servers log a reset as an error.
+            send_queue.set_linger(self._socket, send_queue.SEND_ON_CLOSE)
         self._transport.abort()
+
+    def close(self) -> None:
+        """Close the connection after a normal end. The owner gets no callback."""
+        if self.lost or self.full or self._transport.is_closing() or not self.has_queued_bytes:
+            self.abort()
+            return
+        self._owner = None
+        self._busy = False
+        self.lost = self._is_delivering = True
+        try:
+            self._transport.write_eof()
+        except OSError:  # the upstream has just reset the connection
+            self.abort()
+            return
+        self._transport.resume_reading()  # the upstream may read only after it has written
+        self._pool.keep_until_delivered(self)
 
     def cancel(self) -> None:
         """Close the connection while it is being opened, or right after.
@@ -218,7 +254,7 @@ class UpstreamConnection(asyncio.Protocol):
         """
         self.lost = True
         if self._is_counted:
-            self._transport.abort()
+            self.abort()
             self._uncount()
 
     def pause_response(self) -> None:
@@ -246,24 +282,34 @@ class UpstreamConnection(asyncio.Protocol):
         """Set up the connection. The limit of 0 makes asyncio report each buffered byte."""
         self._transport = cast("asyncio.Transport", transport)  # uvloop's is no subclass
         self._transport.set_write_buffer_limits(high=0)
-        self._poll.register(transport.get_extra_info("socket").fileno(), UNEXPECTED_EVENTS)
+        self._socket = transport.get_extra_info("socket")
+        send_queue.set_linger(self._socket, send_queue.RESET_ON_CLOSE)
+        self._poll.register(self._socket.fileno(), UNEXPECTED_EVENTS)
         self._idle_since = self._pool.clock().boot
         self._is_counted = True
         self._pool.count += 1
         if self.lost:
-            self._transport.abort()
+            self.abort()
 
     def data_received(self, data: bytes) -> None:
         """Pass bytes to the owner, or abort the connection if no response is expected."""
         self.answered = True
-        if self._owner is None:
-            self.abort()
-        else:
+        if self._owner is not None:
             self._owner.on_upstream_data(data)
+        elif not self._is_delivering:
+            self.abort()
 
-    def eof_received(self) -> None:
-        """Handle the upstream's FIN, which also ends a response without a length."""
+    def eof_received(self) -> bool:
+        """Handle the upstream's FIN, which also ends a response without a length.
+
+        Returns:
+            Whether the socket stays open, because the upstream may still read.
+        """
+        if self._is_delivering and self.has_queued_bytes:
+            return True
         self._on_end(clean=True)
+        self.abort()  # asyncio would first send the write buffer, which no cut could stop
+        return False
 
     def connection_lost(self, error: Exception | None) -> None:
         """Handle the end of the connection, which is an error unless a FIN came before."""

@@ -5,6 +5,10 @@
   serve only a few connections at a time.
 * `warmConnections` sets how many connections are opened in advance. A warm connection has never
   carried a request, so it can't hold data of another client.
+* A connection whose exchange has ended stays here while bytes wait for the upstream in the kernel.
+  It is reset after `DELIVERY_MAX_NS`, and whenever the gate closes or its rules change.
+* Clients that leave cannot make sockets pile up: the number of these connections is limited, and so
+  is the number of attempts to connect that no client waits for.
 """
 
 import asyncio
@@ -14,12 +18,17 @@ from collections.abc import Callable
 from sidecar.clock import Clock
 from sidecar.config import sections
 from sidecar.core.decision.problem import Problem
+from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.proxy.upstream import failures
 from sidecar.proxy.upstream.connection import UpstreamConnection
 from sidecar.proxy.upstream.keep_alive import KeepAlive
 
 Waiter = Callable[[UpstreamConnection | None], None]
+
+DELIVERING_MAX = 16
+DELIVERY_MAX_NS = 60_000 * NS_PER_MS
+ABANDONED_MAX = 8
 
 
 class UpstreamPool:
@@ -33,6 +42,8 @@ class UpstreamPool:
         clock: See above.
         count: Number of open connections, in use or not.
         idle: Connections that were idle at the last tick and can be evicted.
+        delivering: Connections without an exchange whose bytes wait in the kernel, oldest first,
+            with the boot time at which each is reset.
     """
 
     def __init__(self, settings: sections.Proxy, clock: Clock) -> None:
@@ -44,6 +55,8 @@ class UpstreamPool:
         self._connecting: dict[Address, int] = {}
         self._errors: dict[Address, str] = {}  # why the latest attempt to connect has failed
         self._tasks: set[asyncio.Task[None]] = set()
+        self._abandoned: set[asyncio.Task[None]] = set()
+        self.delivering: dict[UpstreamConnection, int] = {}
         self._closed = False
         self.count = 0
 
@@ -58,11 +71,44 @@ class UpstreamPool:
             upstream.abort()
         return None
 
-    def connect(self, address: Address, waiter: Waiter) -> None:
-        """Open a connection and pass it to `waiter`; None if that fails."""
+    def connect(self, address: Address, waiter: Waiter) -> "asyncio.Task[None]":
+        """Open a connection and pass it to `waiter`; None if that fails. Return the attempt."""
         self.make_room(address)
-        self._spawn(self._connect(address, waiter))
+        attempt = self._spawn(self._connect(address, waiter))
         self._refill(address)
+        return attempt
+
+    def abandon(self, attempt: "asyncio.Task[None]") -> None:
+        """Note that no client waits for an attempt to connect. A few go on, for later clients."""
+        if len(self._abandoned) < ABANDONED_MAX:
+            self._abandoned.add(attempt)
+            attempt.add_done_callback(self._abandoned.discard)
+        else:
+            attempt.cancel()
+
+    def keep_until_delivered(self, upstream: UpstreamConnection) -> None:
+        """Take a connection whose exchange has ended while bytes wait in the kernel."""
+        now = self.clock()
+        if len(self.delivering) >= DELIVERING_MAX:
+            self.close_delivered(now)
+        if len(self.delivering) >= DELIVERING_MAX:
+            self._end_delivery(next(iter(self.delivering)))
+        self.delivering[upstream] = now.boot + DELIVERY_MAX_NS
+
+    def close_delivered(self, now: Now) -> None:
+        """Close the connections whose bytes were delivered, or have waited too long."""
+        for upstream, deadline in tuple(self.delivering.items()):
+            if now.boot >= deadline or not upstream.has_queued_bytes:
+                self._end_delivery(upstream)
+
+    def cut_deliveries(self) -> None:
+        """Discard all bytes of ended exchanges that still wait in the kernel."""
+        for upstream in tuple(self.delivering):
+            self._end_delivery(upstream)
+
+    def _end_delivery(self, upstream: UpstreamConnection) -> None:
+        del self.delivering[upstream]
+        upstream.abort()
 
     def problem(self, address: Address) -> Problem:
         """Return why there is no connection to an address, right after `connect` gave none."""
@@ -83,6 +129,7 @@ class UpstreamPool:
 
     def forget(self, upstream: UpstreamConnection) -> None:
         """Remove a connection that has closed."""
+        self.delivering.pop(upstream, None)
         warm = self._warm.get(upstream.address)
         if warm and upstream in warm:
             warm.remove(upstream)
@@ -99,6 +146,7 @@ class UpstreamPool:
     async def close(self) -> None:
         """Close unused connections and cancel attempts to connect."""
         self._closed = True
+        self.cut_deliveries()
         self.clear()
         for task in self._tasks:
             task.cancel()
@@ -109,7 +157,7 @@ class UpstreamPool:
         connecting = self._connecting.get(address, 0)
         for _ in range(self._settings.warm_connections - len(warm) - connecting):
             self._connecting[address] = self._connecting.get(address, 0) + 1
-            self._spawn(
+            _ = self._spawn(
                 self._connect(address, lambda upstream: self._on_warm_connection(address, upstream))
             )
 
@@ -118,12 +166,13 @@ class UpstreamPool:
         if upstream is not None:
             self.release(upstream)
 
-    def _spawn(self, work: "asyncio._CoroutineLike[None]") -> None:
+    def _spawn(self, work: "asyncio._CoroutineLike[None]") -> "asyncio.Task[None]":
         # The event loop keeps only weak references to tasks, so the set holds them. A TaskGroup
         # would need a coroutine that runs as long as the server.
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+        return task
 
     async def _connect(self, address: Address, waiter: Waiter) -> None:
         timeout_ms = self._settings.timeouts.connect_ms

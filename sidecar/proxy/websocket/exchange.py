@@ -101,7 +101,7 @@ class WebSocketExchange(Exchange):
         if not self._has_switched:
             super().on_client_disconnect(now, reason)
             return
-        self._connection.drop_upstream()
+        self._connection.close_upstream()
         outcome: Outcome = "permit" if reason is None and self._is_closing() else "gone"
         self._end(outcome, reason, SWITCHING, now, keep=False)
 
@@ -125,7 +125,7 @@ class WebSocketExchange(Exchange):
 
     def _finish(self, now: Now) -> None:
         self._response.done = True
-        self._connection.drop_upstream()
+        self._connection.close_upstream()
         self._finish_if_sent(now)
 
     def _fail_with(self, detail: str, now: Now) -> None:
