@@ -7,20 +7,22 @@ import socket
 import subprocess
 import time
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import ExitStack, asynccontextmanager, closing, suppress
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, closing, suppress
 from pathlib import Path
 
 import pytest
 
+from sidecar.core import canonical
 from sidecar.processes.system import fd_limit
 from sidecar.proxy.connection_limit import DENIALS_MAX
+from tests import builders
 from tests.integration.harness import HOST, LIMIT_S, World
 
 WARM = 0  # the default of warmConnections
 # The process starts with other limits, and its own event loop meets the attack.
 pytestmark = [pytest.mark.fresh, pytest.mark.asyncio(loop_factories=["uvloop"])]
 ROOM = 40  # connections
-DESCRIPTORS = fd_limit.RESERVED + DENIALS_MAX + fd_limit.UPSTREAMS * WARM + 2 * ROOM
+DESCRIPTORS = fd_limit.RESERVED + DENIALS_MAX + fd_limit.UPSTREAMS * WARM + 3 * ROOM
 FLOOD = 400
 BODY = b'{"model": "m"}'
 POST = b"POST /v1/chat/completions HTTP/1.1\r\nHost: m\r\ncontent-type: application/json\r\n"
@@ -31,12 +33,12 @@ Connected = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
 @pytest.fixture
-def limited(world: World, monkeypatch: pytest.MonkeyPatch) -> World:
+def limited(world: World, monkeypatch: pytest.MonkeyPatch, request: pytest.FixtureRequest) -> World:
     """Let the sidecar start with few file descriptors."""
-    real = subprocess.Popen
+    real, count = subprocess.Popen, getattr(request, "param", DESCRIPTORS)
 
     def popen(command: list[str], **options: object) -> "subprocess.Popen[bytes]":
-        limit = ["sh", "-c", 'ulimit -n "$0" && exec "$@"', str(DESCRIPTORS)]
+        limit = ["sh", "-c", 'ulimit -n "$0" && exec "$@"', str(count)]
         return real([*limit, *command] if "sidecar" in command else command, **options)  # type: ignore[call-overload,no-any-return]
 
     monkeypatch.setattr(subprocess, "Popen", popen)
@@ -105,13 +107,57 @@ async def test_a_flood_never_uses_the_last_file_descriptor(
     assert not any("Too many open files" in line for line in world.sidecar.lines())
 
 
+@pytest.mark.parametrize("limited", [256], indirect=True)
+async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
+    limited: World,
+) -> None:
+    world = limited
+    await world.open()
+    with ExitStack() as stack:
+        for _ in range(300):
+            stack.enter_context(socket.create_connection((HOST, world.sidecar.status), LIMIT_S))
+        reader, writer = await asyncio.open_connection(HOST, world.sidecar.status)
+        with closing(writer):  # the last one in the queue, so all others were accepted
+            writer.write(b"GET /readyz HTTP/1.1\r\nHost: m\r\n\r\n")
+            assert b"200" in await asyncio.wait_for(reader.readline(), LIMIT_S)
+        assert len(opened(world.sidecar.pid)) < 128
+        async with connected(world) as good:
+            assert b"200" in await answer(good)
+
+
+@pytest.mark.parametrize("limited", [700], indirect=True)
+async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: World) -> None:
+    """Each client has its connection, one to the service from its first request, and a file."""
+    world = limited
+    body = canonical.parse(builders.POLICY, 4096) | {"model": {"max_bytes": 1024}}
+    world.hand.put_epoch(canonical.encode(body), world.routes)
+    await world.open()
+    (lowered,) = [fact for fact in world.sidecar.facts() if fact["event"] == "connections_lowered"]
+    count, fds = lowered["to"] - 2, Path(f"/proc/{world.sidecar.pid}/fd")
+
+    def files() -> int:
+        with suppress(FileNotFoundError):  # a descriptor was closed meanwhile
+            return sum(str(one.readlink()).endswith("(deleted)") for one in fds.iterdir())
+        return 0
+
+    async with AsyncExitStack() as stack, asyncio.timeout(LIMIT_S):
+        clients = [await stack.enter_async_context(connected(world)) for _ in range(count)]
+        await asyncio.gather(*map(answer, clients))
+        for _, writer in clients:
+            writer.write(POST + b'content-length: 200000\r\n\r\n{"a": "' + b"x" * 70_000)
+        while files() < count and "Too many open files" not in world.sidecar.output():
+            await asyncio.sleep(0.02)
+        assert len(opened(world.sidecar.pid)) < 700 - 50
+    await world.until(200)
+    assert "Too many open files" not in world.sidecar.output()
+
+
 async def test_without_free_descriptors_requests_are_denied_without_a_busy_loop(
     world: World, idle: Callable[[], None]
 ) -> None:
     """Other code in the process can use the last descriptors, which no connection limit prevents.
 
-    The audit log can't continue then, so the gate stays closed until a restart. Clients alone can't
-    cause this.
+    The state can't be stored then, so the gate closes. It opens when descriptors are back.
     """
     await world.open()
     async with connected(world) as good:
@@ -126,21 +172,17 @@ async def test_without_free_descriptors_requests_are_denied_without_a_busy_loop(
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (last + 1, before[1]))
         for _ in range(FLOOD):
             idle()
-        await world.until_cause("EG702")
+        await world.until(503)
         lines, spins = len(world.sidecar.lines()), True
         async with asyncio.timeout(LIMIT_S):
             while spins:  # the flood itself takes time, but a busy loop would never become calm
                 ticks, began = cpu_ticks(pid), time.monotonic()
                 for _ in range(5):
                     assert b"503" in await answer(good)
-                    assert (await world.state())["reason"] == "EG702"
+                    assert "EG406" in (await world.state())["causes"]
                     await asyncio.sleep(0.1)
                 spent, took_s = cpu_ticks(pid) - ticks, time.monotonic() - began
                 spins = spent >= took_s * TICKS_PER_S / 2
         assert len(world.sidecar.lines()) - lines < 20
         resource.prlimit(pid, resource.RLIMIT_NOFILE, before)
-        async with connected(world) as fresh:
-            assert b"503" in await answer(fresh)
-    world.sidecar.end()
-    await world.sidecar.start()
     await world.until(200)

@@ -75,7 +75,9 @@ def _load(cursor_path: Path, last: int) -> tuple[RefusedRange, ...]:
         return canonical.load(_path(cursor_path).read_bytes(), _File, MAX_BYTES).ranges
     except FileNotFoundError:
         return ()
-    except (OSError, ProtocolError):
+    except (OSError, ProtocolError) as error:
+        if isinstance(error, OSError) and error.errno in atomic_file.NO_DESCRIPTOR:
+            raise  # the file is intact, and the caller tries again
         return (RefusedRange(0, last, last + 1),)
 
 

@@ -19,6 +19,7 @@ from typing import cast
 from sidecar import clock
 from sidecar.config.sections import Address, Limits, Proxy
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.processes.system import fd_limit
 from sidecar.proxy.connection_limit import Connections
 from sidecar.proxy.http1 import serializer
 from sidecar.proxy.http1.answering_connection import AnsweringConnection
@@ -29,7 +30,7 @@ from sidecar.telemetry import status_port
 from sidecar.telemetry.series import INVALID_REQUESTS
 from sidecar.telemetry.status_port import Response, Routes
 
-CONNECTIONS_MAX = 256
+CONNECTIONS_MAX = fd_limit.STATUS_MAX  # fewer if the process has few file descriptors
 LIMITS = Limits(head_fields=128)
 
 _TEXT = "text/plain; charset=utf-8"
@@ -50,7 +51,8 @@ class StatusServer:
         self._routes = routes
         self._parser = RequestParser(LIMITS)
         self._listener = Listener(Proxy(inbound=Address(*socks[0].getsockname()[:2])), socks)
-        self._connections: Connections[_Connection] = Connections(CONNECTIONS_MAX)
+        limit = min(CONNECTIONS_MAX, fd_limit.fit_status_connections())
+        self._connections: Connections[_Connection] = Connections(limit)
 
     async def start(self) -> None:
         """Start to accept connections."""

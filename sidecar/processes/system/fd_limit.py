@@ -1,8 +1,9 @@
 """Lowers the connection limit to what the file descriptors of this process allow.
 
-Each client connection can need a second one to the upstream. A process without free descriptors
-cannot reach its peers, start a new journal segment or answer a probe. Clients must not be able to
-cause that, so some descriptors are reserved.
+Each client connection can need a second one to the upstream, and a file for a body that waits for
+its decision. A process without free descriptors cannot reach its peers, start a new journal segment
+or answer a probe. Neither clients nor probes must be able to cause that, so some descriptors are
+reserved, and the status port gets only a share of them.
 """
 
 import dataclasses
@@ -14,8 +15,11 @@ from sidecar.proxy.connection_limit import DENIALS_MAX
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
 
-# for the journal, peers, probes, the event loop, and connections that are about to be refused
+# For the journal, peers, sinks and the event loop, `STATUS_MIN` connections to the status port, and
+# the upstream connections without a client, which `proxy/upstream/pool.py` limits to 24.
 RESERVED = 128
+STATUS_MIN, STATUS_MAX = 32, 256  # connections to the status port
+STATUS_SHARE = 16  # between these limits, it gets one of this many descriptors
 MACOS_OPEN_MAX = 10_240  # macOS reports no hard limit, but may refuse a soft limit above this
 PER_CONNECTION = 2  # to the client and to the upstream
 UPSTREAMS = 8  # assumed number of upstreams in the route table, each with its own warm connections
@@ -34,7 +38,12 @@ def fit_connections(settings: Proxy, log: Log) -> Proxy:
     descriptors, why = _raise_limit()
     if descriptors == resource.RLIM_INFINITY:
         return settings
-    connections_max = max_connections(descriptors, settings.warm_connections, len(settings.authz))
+    connections_max = max_connections(
+        descriptors - len(settings.pod_addresses) * len(settings.pod_ports),  # listening sockets
+        settings.warm_connections,
+        len(settings.authz),
+        has_body_files=settings.body_dir is not None and settings.limits.body_files_bytes > 0,
+    )
     if connections_max < 1:
         details = "raise it (ulimit -n, LimitNOFILE=) or lower spec.warmConnections"
         raise StartError(f"file descriptors: {descriptors} are too few; {details}")
@@ -53,6 +62,16 @@ def fit_connections(settings: Proxy, log: Log) -> Proxy:
     )
 
 
+def fit_status_connections() -> int:
+    """Return how many connections the status port of this process may keep open."""
+    descriptors, _ = _raise_limit()
+    return STATUS_MAX if descriptors == resource.RLIM_INFINITY else _status_share(descriptors)
+
+
+def _status_share(descriptors: int) -> int:
+    return min(max(descriptors // STATUS_SHARE, STATUS_MIN), STATUS_MAX)
+
+
 def _raise_limit() -> tuple[int, str]:
     """Raise the limit of open files; return the limit and a text that says where it comes from."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -66,13 +85,17 @@ def _raise_limit() -> tuple[int, str]:
     return hard, "the limit of open files (ulimit -Hn, LimitNOFILE=)"
 
 
-def max_connections(descriptors: int, warm: int, authz_listeners: int = 0) -> int:
+def max_connections(
+    descriptors: int, warm: int, authz_listeners: int = 0, *, has_body_files: bool = False
+) -> int:
     """Return how many connections fit; 0 or less if the descriptors suffice for none.
 
     Args:
         descriptors: Number of files that the process may open.
         warm: Number of warm connections per upstream.
         authz_listeners: Number of addresses in `listen.authz`. The limit applies to each of them.
+        has_body_files: Whether the body of a request can wait in a file.
     """
     free = descriptors - RESERVED - DENIALS_MAX * (1 + authz_listeners) - UPSTREAMS * warm
-    return free // (PER_CONNECTION + authz_listeners)
+    free -= _status_share(descriptors) - STATUS_MIN
+    return free // (PER_CONNECTION + has_body_files + authz_listeners)

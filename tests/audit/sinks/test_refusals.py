@@ -1,7 +1,10 @@
 """The file that remembers rejected records may name too many of them, but never too few."""
 
+import pytest
+
 from sidecar.audit.sinks import refusals
 from sidecar.audit.sinks.refusals import RANGES_MAX, RefusedRange
+from tests import descriptors
 from tests.audit.sinks.parts import ShipperRig
 
 
@@ -32,3 +35,10 @@ def test_the_oldest_ranges_are_joined_and_keep_their_count(tmp_path):
 def test_any_record_may_have_been_rejected_if_the_file_is_damaged(tmp_path):
     (tmp_path / "log.refused.json").write_bytes(b"{")
     assert refusals.describe(tmp_path / "log.json", 5, 9) == {"at_most": 5, "first": 5, "last": 9}
+
+
+def test_a_lack_of_descriptors_does_not_count_all_records_as_rejected(tmp_path):
+    path = tmp_path / "cursor.json"
+    refusals.store(path, [refusals.RefusedRange(5, 5, 1)])
+    with pytest.raises(OSError, match="Too many open files"), descriptors.none_left():
+        refusals.describe(path, 0, 9)
