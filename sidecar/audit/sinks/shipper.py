@@ -12,6 +12,8 @@
 * A batch that the receiver rejects is halved. A single rejected record is left out, and counts as a
   failed attempt. A receiver that rejects all records therefore gets one after each pause, and a
   required sink falls behind.
+* For a required sink, a batch counts as rejected also if the receiver acknowledges it but says that
+  it has discarded records. The records that it kept are then sent again with the halves.
 * If the receiver says that it lacks earlier records, the log is sent again from its oldest record.
 """
 
@@ -60,6 +62,7 @@ class LogShipper:
         clock: Both clocks.
         draw: Returns the requested number of random bytes.
         report: Reports events to operators: `report(event, log, fields)`.
+        is_required: Whether the gate closes when the sink is behind.
 
     Attributes:
         cursor: Position of the next record; None if the cursor cannot be used and nothing is sent.
@@ -83,6 +86,7 @@ class LogShipper:
         clock: Clock,
         draw: Callable[[int], bytes],
         report: Callable[[str, str, dict[str, object]], None],
+        is_required: bool = False,
     ) -> None:
         self.log = signed_size.log
         self.cursor: Cursor | None = None
@@ -97,6 +101,7 @@ class LogShipper:
         self._clock = clock
         self._draw = draw
         self._report = report
+        self._is_required = is_required
         self._lag = SinkLag()
         self._log_grew = asyncio.Event()
         self._is_ending = asyncio.Event()
@@ -221,7 +226,7 @@ class LogShipper:
             return 0
         try:
             async with asyncio.timeout(self._timeout_s):
-                return await self._exporter.send(self.log, batch.entries)
+                return self._check_discarded(await self._exporter.send(self.log, batch.entries))
         except TimeoutError:
             raise SinkError(f"no answer within {self._timeout_s:g} s") from None
         except (TooLargeError, BadDataError) as error:
@@ -231,6 +236,11 @@ class LogShipper:
             if isinstance(error, BadDataError):
                 return error
             raise
+
+    def _check_discarded(self, count: int) -> int:
+        if count and self._is_required:
+            raise BadDataError("answered partial_success")
+        return count
 
     def _on_bad_data(self, batch: Batch, error: BadDataError) -> None:
         self.refused += 1

@@ -240,7 +240,7 @@ def _make_sink(
             each, exporter,
             cursor.cursor_path(config.state_dir / cursor.FOLDER, settings.name, each.log),
             timeout_ms=settings.timeout_ms, thread=thread, clock=clock.now, draw=fresh_bytes,
-            report=_make_report(settings.name, log),
+            report=_make_report(settings.name, log), is_required=settings.required,
         )
         for each in signed_sizes
     ]  # fmt: skip

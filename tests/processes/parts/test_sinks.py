@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceResponse
 
 from sidecar import clock, credentials
 from sidecar.audit.format import checkpoints, segments
@@ -129,6 +130,27 @@ async def test_a_receiver_with_a_renewed_certificate_never_holds_the_gate(
         while sink.records < 10:
             await asyncio.sleep(0.005)
     assert "behind" not in rig.said.getvalue()
+
+
+@pytest.mark.parametrize("is_required", [True, False])
+async def test_a_required_sink_that_discards_each_record_holds_the_gate(
+    tmp_path, receiver, monkeypatch, is_required
+):
+    read = clock.now
+    monkeypatch.setattr(clock, "now", lambda: Now(read().boot, world.now().wall))
+    make_journal(tmp_path / "audit", 60, 60)
+    discarded = {"rejected_log_records": 60}
+    receiver.body = ExportLogsServiceResponse(partial_success=discarded).SerializeToString()
+    rig = Rig(tmp_path, settings("otlp", receiver.url, required=is_required, max_lag_ms=200))
+    [sink] = rig.sinks.sinks
+    async with rig.running(), asyncio.timeout(10):
+        while sink.shippers[0].unsent and not rig.gate.snapshot.holds:
+            await asyncio.sleep(0.005)
+        assert rig.gate.snapshot.holds == (HELD if is_required else ())
+        assert (sink.dropped < 60) == is_required
+        receiver.body = b""
+        await rig.until()
+    assert sink.records + sink.dropped == 60
 
 
 async def test_a_sink_that_is_not_required_holds_nothing(
