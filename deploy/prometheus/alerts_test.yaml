@@ -332,6 +332,24 @@ tests:
         exp_samples:
           - {value: 1, labels: '{alertname="EpochgateFleetDiverged"}'}
 
+  - name: a budget that will close the gate within 30 days is an alert, but a short peak is not
+    interval: 1m
+    input_series:
+      - {series: 'epochgate_audit_budget_left_seconds{instance="a"}', values: '750000x40'}
+      - {series: 'epochgate_audit_prunes_at_budget{instance="a"}', values: '0x40'}
+      - {series: 'epochgate_audit_budget_left_seconds{instance="prunes"}', values: '750000x40'}
+      - {series: 'epochgate_audit_prunes_at_budget{instance="prunes"}', values: '1x40'}
+      - {series: 'epochgate_audit_budget_left_seconds{instance="peak"}', values: '750000x15 9000000x25'}
+      - {series: 'epochgate_audit_prunes_at_budget{instance="peak"}', values: '0x40'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 29m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 31m
+        exp_samples:
+          - {value: 1, labels: '{alertname="EpochgateAuditBudgetRunningOut", instance="a"}'}
+
   - name: the warning about audit space gives way to the alert about a full log
     interval: 1m
     input_series:

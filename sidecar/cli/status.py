@@ -13,7 +13,7 @@ import click
 from sidecar import bounded_read
 from sidecar.cli.http_client import check_url, open_url
 from sidecar.cli.options.common_options import FILE, output_option
-from sidecar.cli.output import console
+from sidecar.cli.output import audit_space, console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError, print_json, table
 from sidecar.cli.output.next_command import CONTEXT_DOMAIN
 from sidecar.core import expiry
@@ -149,6 +149,10 @@ def _warnings(value: Mapping[str, Any]) -> Iterator[str]:
         yield f"warning: {problem}"
     if (value.get("audit") or {}).get("low_space_logs"):
         yield "warning: the disk space of the audit log is low; see: epochgate explain EG708"
+    forecast = audit_space.read_forecast(value.get("audit") or {})
+    if forecast is not None and forecast.closes_soon:
+        yield f"warning: {forecast.text}"
+        yield "  to do:  epochgate explain EpochgateAuditBudgetRunningOut"
     for entry in value.get("expiries") or ():
         if entry["status"] != "ok":
             verb = "expired" if entry["status"] == "expired" else "expires"
@@ -210,7 +214,10 @@ def _sidecar_rows(value: Mapping[str, Any]) -> Iterator[tuple[str, object]]:
         yield "halt", _describe_halt(halt)
     yield from _runtime_rows(value.get("runtime") or {})
     for name, number in (value.get("audit") or {}).items():
-        yield f"audit {name}", number
+        if name not in audit_space.FIELDS:
+            yield f"audit {name}", number
+    if (forecast := audit_space.read_forecast(value.get("audit") or {})) is not None:
+        yield "audit space", forecast.text
     for name, promise in (value.get("guarantee") or {}).items():
         if name.endswith("_max"):
             yield name, promise

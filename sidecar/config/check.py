@@ -108,6 +108,8 @@ def _sizes(values: Mapping[str, Any]) -> list[tuple[str, str]]:
         least = BUDGET_SEGMENTS * segment
         why = f"must be 0 or at least {BUDGET_SEGMENTS} times audit.segmentSize ({least} bytes)"
         errors.append(("audit.diskBudget", f"{why}; raise it, or lower audit.segmentSize"))
+    if values.get("audit.whenFull") == "prune" and budget == 0:
+        errors.append(("audit.whenFull", "prune needs a size to prune at; set audit.diskBudget"))
     errors += [
         (key, "must be at least 1h, or 0 to keep all records")
         for key in ("audit.retention", "retention", "minRetention")

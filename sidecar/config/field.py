@@ -14,6 +14,7 @@ LEVELS = ("debug", "info", "warning", "error")
 LOOPBACK = ("strict", "standard")
 FRESHNESS = ("clock", "nonce", "both")
 FORWARDED_FOR = ("leave", "append", "replace")
+WHEN_FULL = ("close", "prune")
 SINK_KINDS = ("redis", "http", "otlp", "otlp-traces", "stdout", "log-store")
 HIDEABLE = ("paths", "headers", "reasons")
 AUTO = "auto"  # value of `workers` that is stored as 0: one worker for each available core
@@ -32,6 +33,7 @@ class Unit(Enum):
     LOOPBACK = "loopback"
     FRESHNESS = "freshness"
     FORWARDED_FOR = "forwarded for"
+    WHEN_FULL = "when full"
     URL = "url"
     HTTP = "http url"
     TEXT = "text"
@@ -56,6 +58,7 @@ WORDS = {
     Unit.LOOPBACK: LOOPBACK,
     Unit.FRESHNESS: FRESHNESS,
     Unit.FORWARDED_FOR: FORWARDED_FOR,
+    Unit.WHEN_FULL: WHEN_FULL,
     Unit.SINK_KIND: SINK_KINDS,
     Unit.HIDEABLE: HIDEABLE,
 }

@@ -33,6 +33,7 @@ LEFT_OUT = frozenset({"spec.integrity.imageDigest"})
 ADDED = {
     "spec.audit.clientAddress": "false",
     "spec.audit.requestedModel": "true",
+    "spec.audit.whenFull": "close",
     "spec.limits.bodyFiles": "1GiB",
     "spec.listen.forwardedFor": "leave",
     "spec.listen.halfClose": "false",

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 
 from sidecar.config import sections
 from sidecar.config.entry_keys import MEASURED, PEER, SINK, WITNESS
-from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, Field, Unit
+from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, WHEN_FULL, Field, Unit
 from sidecar.config.roles.console import CONSOLE, CONSOLE_FIELDS
 from sidecar.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
 
@@ -260,6 +260,14 @@ SIDECAR_FIELDS: tuple[Field, ...] = (
         "chart, or else a key generated in `state.dir`.",
     ),
     _number(sections.Audit, "audit.diskBudget", Unit.SIZE, 0, 1024 * 1024 * _GIB),
+    Field(
+        "audit.whenFull",
+        Unit.WHEN_FULL,
+        "What happens near `audit.diskBudget` if no sink has confirmed the oldest records: `close` "
+        "keeps them, and the gate closes at the budget (`EG708`). `prune` deletes them whatever "
+        "their age, unless a required sink or a witness still needs them.",
+        default=WHEN_FULL[0],
+    ),
     Field(
         "audit.clientAddress",
         Unit.FLAG,

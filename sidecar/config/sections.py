@@ -204,7 +204,9 @@ class Audit:
             oldest records that its sinks have confirmed, unless `audit.retention` is 0. It logs a
             warning at 80 % and denies requests at 100 % (`EG708`). 0 means no limit.
         retention_ms: Age at which the sidecar deletes audit records. It deletes only whole files of
-            the log. 0 keeps all records, even at `audit.diskBudget`.
+            the log. 0 keeps all records, even at `audit.diskBudget`, unless `audit.whenFull` is
+            `prune`.
+        when_full: `prune` deletes the oldest records near the budget even without a copy.
         sinks: Systems to which the log is copied.
         client_address: Whether records contain the address of the client.
         requested_model: Whether records contain the model that a request asks for.
@@ -222,6 +224,7 @@ class Audit:
     sinks: tuple[Sink, ...] = ()
     client_address: bool = False
     requested_model: bool = True
+    when_full: str = "close"
 
 
 @dataclass(frozen=True, slots=True)

@@ -223,6 +223,19 @@ ALERTS = (
          Step("Run `epochgate explain` with the reason code, and follow its advice.")),
         reasons=("EG205", "EG206", "EG607", "EG807")),
     Runbook(
+        "EpochgateAuditBudgetRunningOut", "The audit log will use up its space within 30 days",
+        "The sidecar still forwards requests. At the present rate, it will deny them after the "
+        "time that the alert names.",
+        "The budget or the disk is too small for the records of one `audit.retention`, and the "
+        "sidecar may not delete records earlier.",
+        (Step("Read how fast the log grows, and how much time is left.", _STATUS),
+         Step("To keep all records, add a sink and set `audit.retention`, so that the sidecar "
+              "deletes what the sink has confirmed. You can also raise `audit.diskBudget`, enlarge "
+              "the volume, or archive records regularly with `epochgate audit prune`."),
+         Step("If you do not need the oldest records, lower `audit.retention`, or set "
+              "`audit.whenFull: prune`. Restart the sidecar after each change of a setting.")),
+        _URL),
+    Runbook(
         "EpochgateAuditDiskFilling", "The audit log is running out of space",
         "The sidecar still forwards requests. It will deny them when the space is used up.",
         "The log has used 80% of its budget or of its disk, and the sidecar cannot prune enough "

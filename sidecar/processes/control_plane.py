@@ -115,7 +115,7 @@ class ControlPlane:
         parts = self.parts
         audit = parts.audit_log.state()
         for figures in self.data_plane.audit_states():
-            audit = {name: value + figures.get(name, 0) for name, value in audit.items()}
+            audit = audit_log.add_states(audit, figures)
         return {
             **describe(self.effective_snapshot(), clock.now()),
             "domain": parts.trust.domain,

@@ -23,8 +23,11 @@ LOG_SERIES = frozenset({
     "epochgate_audit_disk_budget_bytes", "epochgate_audit_budget_used_ratio",
     "epochgate_audit_low_space_logs", "epochgate_audit_pruned_records",
 })  # fmt: skip
-# The minimum counts here, because it shows if any log has no recent checkpoint.
-MINIMUM_SERIES = frozenset({"epochgate_audit_last_checkpoint_timestamp_seconds"})
+# The minimum counts here, because it shows if any log has no recent checkpoint, or little time.
+MINIMUM_SERIES = frozenset({
+    "epochgate_audit_last_checkpoint_timestamp_seconds", "epochgate_audit_budget_left_seconds",
+    "epochgate_audit_prunes_at_budget",
+})  # fmt: skip
 # Each log has a budget of its own, so the fullest log counts.
 MAXIMUM_SERIES = frozenset({"epochgate_audit_budget_used_ratio"})
 # Prefixes of the metrics that come from the process with the follower.

@@ -28,6 +28,14 @@ class SpaceFigures(Protocol):
     def counted_denials(self) -> int:
         """Number of denials that got no record of their own."""
 
+    @property
+    def left_s(self) -> int:
+        """Time until the log has used up its space at the present rate."""
+
+    @property
+    def prunes_at_budget(self) -> bool:
+        """Whether the log makes room by itself before that time."""
+
 
 class AuditFigures(Protocol):
     """The figures of the audit log that become metrics."""
@@ -118,10 +126,22 @@ def space_series(log: AuditFigures | None) -> Sequence[Counter | Gauge]:
         "Denials that were only counted, because denials had used their share of the audit log, or "
         "the log had no space.",
     )
+    left = Gauge(
+        "epochgate_audit_budget_left_seconds",
+        "Time until the first audit log has used up its budget or its disk at the present rate, "
+        "unless it is pruned before its retention. At most ten years, which means never.",
+    )
+    prunes = Gauge(
+        "epochgate_audit_prunes_at_budget",
+        "1 if the sidecar makes room in its audit logs by itself and has kept up so far, 0 if a "
+        "used-up budget will close the gate.",
+    )
     if log is not None:
+        left.set(log.space.left_s)
+        prunes.set(int(log.space.prunes_at_budget))
         ratio.set(log.disk_budget_bytes and log.disk_bytes / log.disk_budget_bytes)
         low.set(int(log.space.is_low))
         full.set(int(log.space.is_full))
         pruned.set(log.space.pruned_records)
         counted.values[()] = log.space.counted_denials
-    return ratio, low, full, pruned, counted
+    return ratio, low, full, pruned, counted, left, prunes

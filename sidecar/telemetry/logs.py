@@ -174,8 +174,8 @@ EVENTS: Mapping[str, Event] = {
     ),
     AUDIT_PRUNED: Event(
         _INFO,
-        "The oldest audit records were deleted. `cause` is `retention`, `budget` (sinks have the "
-        "records) or `command` (`epochgate audit prune`).",
+        "The oldest audit records were deleted. `cause` is `retention`, `budget` (the log was near "
+        "its budget) or `command` (`epochgate audit prune`).",
     ),
     AUDIT_UNRESERVED: Event(
         _INFO, "The file system cannot reserve space for the audit log in advance."

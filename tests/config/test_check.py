@@ -72,6 +72,11 @@ def test_unsynced_max_below_the_sync_period_is_refused(tmp_path: Path) -> None:
     assert list(found) == ["spec.audit.unsyncedMax"]
 
 
+def test_pruning_at_the_budget_needs_a_budget(tmp_path: Path) -> None:
+    found = refused(tmp_path, AUDIT__WHEN_FULL="prune")
+    assert "set audit.diskBudget" in found["spec.audit.whenFull"]
+
+
 def test_a_disk_budget_below_four_segments_is_refused(tmp_path: Path) -> None:
     found = refused(tmp_path, AUDIT__DISK_BUDGET="255MiB")
     assert found == {

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import re
 from collections import Counter
 
 import pytest
@@ -92,6 +93,20 @@ async def test_with_a_sink_no_request_is_denied_and_no_record_is_lost(world):
     copies = [fact["record"] for fact in world.sidecar.facts() if fact["event"] == "audit"]
     assert [one["seq"] for one in copies] == list(range(world.sidecar.records()[-1]["seq"] + 1))
     take_pruned_permits(world, copies)
+
+
+@pytest.mark.trust(ttl_ms=20_000)
+@pytest.mark.sidecar(audit={"segmentSize": "1MiB", "diskBudget": "64MiB"}, workers=2)
+async def test_status_and_a_metric_say_when_the_budget_will_be_used_up(world):
+    async def is_soon():
+        return await metric(world, "epochgate_audit_budget_left_seconds") < 86_400
+
+    await world.open()
+    assert [(await world.ask())[0] for _ in range(100)] == [200] * 100
+    await until(is_soon, expected=True)
+    assert await metric(world, "epochgate_audit_prunes_at_budget") == 0
+    shown = await command(world, "status", "--url", f"http://{HOST}:{world.sidecar.status}")
+    assert re.search(r"warning: at the present rate .* budget in \d+ (minutes|hours); the", shown)
 
 
 async def test_the_pod_stays_ready_with_the_reason_during_an_outage_and_a_halt(world):

@@ -254,6 +254,9 @@ AUDIT = [
      stat("Fullest log", "Used share of `audit.diskBudget`; 0 without a budget.",
           "max(epochgate_audit_budget_used_ratio{$S})", "percentunit",
           _steps("green", orange=0.8, red=1)),
+     stat("Space lasts", "Time until the first log is full at the present rate, unless it is "
+          "pruned early. Ten years mean never.",
+          "min(epochgate_audit_budget_left_seconds{$S})", "s"),
      stat("Slowest sink", "How long the oldest unsent record has been waiting.",
           "max(epochgate_sink_lag_seconds{$S})", "s", _steps("green", orange=60)),
      stat("Records missing in sinks", "Records that a sink will never store, since the start.",

@@ -64,7 +64,7 @@ class DenialShare:
     Attributes:
         counter: Counts the denials that get no record.
         allowance_bytes: Further space for records of all denials; 0 or less if there is none.
-        written_bytes: Size of the records of denials that this process has written.
+        written_bytes: Size of the records about denials that this process has written.
     """
 
     def __init__(self, by_segment: Mapping[int, DenialBytes]) -> None:
@@ -135,6 +135,7 @@ class DenialShare:
         """Charge a record that counts denials, and begin the next period."""
         self._in_segment(segment).counts += size
         self._taken.counts += size
+        self.written_bytes += size
         self._counted_at_ns = now.boot
 
     @property

@@ -17,12 +17,13 @@ import asyncio
 import contextlib
 import os
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.news import News
-from sidecar.audit.write import disk_usage, early_prune, holds
+from sidecar.audit.write import disk_usage, early_prune, holds, space_forecast
 from sidecar.audit.write.disk_usage import DiskUsage, Level, Space
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.prune import Pruner
@@ -87,6 +88,9 @@ class DiskMonitor:
         # While the log is over its budget: the segment that it must start with, and by when.
         self._grace: tuple[int, float] | None = None
         self._holds_for_budget = self._holds_for_prune = False
+        self._usage: DiskUsage | None = None
+        self._meter = space_forecast.GrowthMeter()
+        self._measure_growth()
         if budget_bytes := settings.disk_budget_bytes:  # until the first measurement
             recorder.share.limit(DiskUsage(0, budget_bytes), budget_bytes, settings.segment_bytes)
 
@@ -105,6 +109,7 @@ class DiskMonitor:
                     break
                 await asyncio.sleep(TICK_S)
                 self._record_counted_denials()
+                self._update_forecast()
                 if self._now_s() >= due_s or journal.segment_number != segment or journal.is_full:
                     break
 
@@ -194,12 +199,39 @@ class DiskMonitor:
         if is_due or not holds.lacks_space(self._gate.snapshot):
             recorder.record_count(recorder.denials, now)
 
+    def _measure_growth(self) -> space_forecast.Growth:
+        recorder = self._recorder
+        return self._meter.update(
+            self._now_s(), self._journal.written_bytes, recorder.share.written_bytes,
+            recorder.state_bytes,
+        )  # fmt: skip
+
+    def _update_forecast(self) -> None:
+        usage, settings = self._usage, self._settings
+        if usage is None:
+            return
+        growth, denial_room_bytes = self._measure_growth(), self._recorder.share.allowance_bytes
+        bytes_per_s = growth.others + (growth.denials if denial_room_bytes > 0 else 0)
+        capacity_bytes = disk_usage.capacity_bytes(usage, settings.disk_budget_bytes)
+        left_s = space_forecast.seconds_left(
+            0 if self._sequencer.space.is_full else capacity_bytes - usage.used_bytes,
+            growth, denial_room_bytes, usage.full_segments,
+            retention_s=settings.retention_ms / 1000, wall_s=self._clock().wall / 1000,
+        )  # fmt: skip
+        self._sequencer.space = replace(
+            self._sequencer.space, growth_bytes_per_s=round(bytes_per_s),
+            left_s=left_s, is_disk_limit=capacity_bytes != settings.disk_budget_bytes,
+        )  # fmt: skip
+
     def _report(self, level: Level, usage: DiskUsage) -> None:
         self._sequencer.space = Space(
             used_bytes=usage.used_bytes, is_low=level is not Level.ENOUGH,
             is_full=level is Level.FULL, counted_denials=self._recorder.counted_denials,
             pruned_records=0 if self._pruner is None else self._pruner.log_start.pruned,
+            prunes_at_budget=self._is_automatic and level is Level.ENOUGH,
         )  # fmt: skip
+        self._usage = usage
+        self._update_forecast()
         now_s = self._now_s()
         is_due = level in REPEAT_S and now_s - self._reported_s >= REPEAT_S[level]
         if level is not self.level or is_due:

@@ -9,14 +9,25 @@
 
 import contextlib
 import os
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from pathlib import Path
+from typing import NamedTuple
+
+from sidecar.audit.format import segments
 
 RESERVE = "reserve"  # space that is set aside for pruning; it does not count as used
 LOW_PERCENT = 80
 SEGMENTS_LEFT = 2
 SECTOR_BYTES = 512  # unit of st_blocks on every file system
+NEVER_S = 10 * 365 * 86_400  # the time that is left to a log which will not use up its space
+
+
+class FullSegment(NamedTuple):
+    """When a segment was last written, in seconds since 1970, and the space that it takes."""
+
+    written_s: float
+    size_bytes: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,10 +37,12 @@ class DiskUsage:
     Attributes:
         used_bytes: Space that the journal uses, including reserved space.
         free_bytes: Free space on its file system.
+        full_segments: The segments before the one that is being written, oldest first.
     """
 
     used_bytes: int
     free_bytes: int
+    full_segments: tuple[FullSegment, ...] = field(default=(), compare=False)
 
 
 class Level(Enum):
@@ -50,6 +63,10 @@ class Space:
         is_full: Whether the journal holds the gate for lack of space.
         pruned_records: Number of records that were removed from the log.
         counted_denials: Denials of this process that got no record of their own.
+        growth_bytes_per_s: How fast the log grows.
+        left_s: Time until the log has used up its space at this rate, unless it is pruned early.
+        is_disk_limit: Whether that space is the room on the disk, and not the budget.
+        prunes_at_budget: Whether the log makes room by itself, and has kept up so far.
     """
 
     used_bytes: int = 0
@@ -57,6 +74,10 @@ class Space:
     is_full: bool = False
     pruned_records: int = 0
     counted_denials: int = 0
+    growth_bytes_per_s: int = 0
+    left_s: int = NEVER_S
+    is_disk_limit: bool = False
+    prunes_at_budget: bool = False
 
 
 def measure(folder: Path) -> DiskUsage:
@@ -65,15 +86,20 @@ def measure(folder: Path) -> DiskUsage:
     Raises:
         OSError: the folder cannot be read.
     """
-    used = 0
+    used, written = 0, {}
     with os.scandir(folder) as entries:
         for entry in entries:
             if entry.name != RESERVE and entry.is_file(follow_symlinks=False):
                 # Temporary files and pruned segments may be gone by now.
                 with contextlib.suppress(FileNotFoundError):
-                    used += entry.stat(follow_symlinks=False).st_blocks * SECTOR_BYTES
+                    status = entry.stat(follow_symlinks=False)
+                    size_bytes = status.st_blocks * SECTOR_BYTES
+                    used += size_bytes
+                    if status.st_size and segments.NAME_PATTERN.fullmatch(entry.name):
+                        written[entry.name] = FullSegment(status.st_mtime, size_bytes)
     file_system = os.statvfs(folder)
-    return DiskUsage(used, file_system.f_bavail * file_system.f_frsize)
+    full_segments = tuple(written[name] for name in sorted(written)[:-1])
+    return DiskUsage(used, file_system.f_bavail * file_system.f_frsize, full_segments)
 
 
 def capacity_bytes(usage: DiskUsage, budget_bytes: int) -> int:

@@ -3,9 +3,10 @@
 There are two causes:
 
 * `budget`: the log is near its budget, or its disk is nearly full, and sinks have the records. This
-  needs a budget, a retention other than 0, and a sink that copies the log. Only as many segments
-  are removed as are needed to get below `TARGET_PERCENT` with room for one more segment, so the
-  warning at 80 % means that pruning cannot keep up.
+  needs a budget, a retention other than 0, and a sink that copies the log. With `audit.whenFull:
+  prune`, it needs only a budget, and no copy. Only as many segments are removed as are needed to
+  get below `TARGET_PERCENT` with room for one more segment, so the warning at 80 % means that
+  pruning cannot keep up.
 * `command`: `epochgate audit prune` has asked for it, with a file in the state folder.
   Its name contains the digest of the last record to remove, so it fits only one place in one log.
   It names the archive, or is empty if the disk is full. Whoever can write to the state folder has
@@ -62,7 +63,8 @@ def write_request(path: Path, archive: Path | None) -> None:
 def is_automatic(settings: sections.Audit) -> bool:
     """Return whether the configuration lets the sidecar prune at its budget."""
     has_copy = any(sink.copies_log for sink in settings.sinks)
-    return bool(settings.disk_budget_bytes and settings.retention_ms) and has_copy
+    may_delete = settings.when_full == "prune" or (has_copy and settings.retention_ms > 0)
+    return may_delete and settings.disk_budget_bytes > 0
 
 
 def excess_bytes(settings: sections.Audit, usage: DiskUsage) -> int:
@@ -76,9 +78,11 @@ def advice(settings: sections.Audit, usage: DiskUsage | None = None) -> str:
     """Return why a log that is short of space is not pruned, and what to do about it."""
     if is_automatic(settings):
         witnesses = " and the witnesses" if settings.witnesses else ""
+        needed = "" if settings.when_full == "prune" else "a sink and "
         cause = (
-            "The sidecar deletes old records only after a sink and every required sink have "
-            f"confirmed them. Check the sinks{witnesses} with `epochgate status`."
+            f"The sidecar deletes old records only after {needed}every required sink "
+            f"{'have' if needed else 'has'} confirmed them. "
+            f"Check the sinks{witnesses} with `epochgate status`."
         )
     else:
         needs = (
@@ -87,7 +91,10 @@ def advice(settings: sections.Audit, usage: DiskUsage | None = None) -> str:
             (any(sink.copies_log for sink in settings.sinks), "add a sink to `audit.sinks`"),
         )
         missing = " and ".join(step for is_met, step in needs if not is_met)
-        cause = f"To let the sidecar make room by itself, {missing}."
+        cause = (
+            f"To let the sidecar make room by itself, {missing}. With a budget and "
+            "`audit.whenFull: prune`, it also deletes records of which there is no copy."
+        )
     budget = settings.disk_budget_bytes
     is_disk_short = not budget or usage is None or usage.used_bytes + usage.free_bytes < budget
     other_way = "free space on the disk" if is_disk_short else "raise `audit.diskBudget`"
@@ -119,6 +126,8 @@ class EarlyPruning:
             if request_path(self._state_dir, boundary.prev) in requests:
                 return boundary.size, "command"
         needed = self._needed_records(boundaries) if is_automatic(self._settings) else 0
+        if self._settings.when_full == "prune":
+            return needed, "budget"  # the pruner still waits for required sinks and witnesses
         return needed and min(needed, self._confirmed_records()), "budget"
 
     def describe_copies(self, boundaries: Sequence[SegmentBoundary]) -> dict[str, Json]:

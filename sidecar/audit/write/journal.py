@@ -73,11 +73,11 @@ class Journal:
     """
 
     __slots__ = (
-        "_checked_offset", "_deferred", "_durable_callbacks", "_flushes_before_retry",
-        "_full_segments", "_lock", "_next_segment", "_offset", "_open_later", "_segment",
-        "_segment_bytes", "_synced_bytes", "_write_error", "can_preallocate", "durable", "folder",
-        "lacks_segment_space", "new_segments", "on_flush_wanted", "on_work", "prev", "recovery",
-        "segment_number", "seq", "unsequenced",
+        "_checked_offset", "_deferred", "_durable_callbacks", "_earlier_bytes",
+        "_flushes_before_retry", "_full_segments", "_lock", "_next_segment", "_offset",
+        "_open_later", "_segment", "_segment_bytes", "_synced_bytes", "_write_error",
+        "can_preallocate", "durable", "folder", "lacks_segment_space", "new_segments",
+        "on_flush_wanted", "on_work", "prev", "recovery", "segment_number", "seq", "unsequenced",
     )  # fmt: skip
 
     def __init__(self, folder: Path, segment_bytes: int) -> None:
@@ -104,6 +104,7 @@ class Journal:
         self._flushes_before_retry = 0
         self._offset = self._checked_offset = 0
         self._synced_bytes = 0  # counts each earlier segment with its nominal size
+        self._earlier_bytes = 0  # of the segments that this process has filled
         self._full_segments: list[int] = []
 
     @property
@@ -115,6 +116,11 @@ class Journal:
     def failed(self) -> OSError | None:
         """Return the error that ended writing for good, or None."""
         return None if self.is_full else self._write_error
+
+    @property
+    def written_bytes(self) -> int:
+        """Return a total that grows by the size of each written record."""
+        return self._earlier_bytes + self._offset
 
     @property
     def unsynced_bytes(self) -> int:
@@ -299,6 +305,7 @@ class Journal:
         # at this point, so the next record is the first one of the new segment, and the sequencer
         # has not seen it yet.
         self._full_segments.append(self._segment)
+        self._earlier_bytes += self._offset
         self._segment, self._next_segment = descriptor, None
         self.segment_number += 1
         self._offset = self._checked_offset = 0

@@ -10,6 +10,7 @@ from sidecar.audit.write import disk_usage, early_prune, other_key
 from sidecar.audit.write.disk_usage import DiskUsage, Level
 from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.check.finding import Finding
+from sidecar.cli.output import audit_space
 from sidecar.config import check
 from sidecar.config.sections import Audit, SidecarConfig
 from sidecar.core import expiry as expiries
@@ -103,6 +104,8 @@ def disk(deployment: Deployment) -> Iterator[Finding]:
     if sidecar is not None and all(finding.result != "failed" for finding in findings):
         reported = _reported_space(deployment.local_state or {}, sidecar.audit)
         findings += [one for one in reported if one.result not in {f.result for f in findings}]
+    if sidecar is not None and all(finding.result != "failed" for finding in findings):
+        findings += _forecast(deployment.local_state or {}, sidecar.audit, has_log=bool(findings))
     if authority is not None and os.access(authority.state_dir, os.R_OK | os.X_OK):
         free = disk_usage.measure(authority.state_dir).free_bytes
         text = f"the disk of the authority has {free // _MIB:,} MiB free"
@@ -135,6 +138,21 @@ def _reported_space(state: Mapping[str, Any], audit: Audit) -> Iterator[Finding]
         yield Finding("failed", text, early_prune.advice(audit))
     elif figures.get("low_space_logs"):
         yield Finding("warning", "the audit log will soon have no space", early_prune.advice(audit))
+
+
+def _forecast(state: Mapping[str, Any], audit: Audit, *, has_log: bool) -> Iterator[Finding]:
+    """Yield when the running sidecar expects its audit log to have used up its space."""
+    forecast = audit_space.read_forecast(state.get("audit") or {})
+    if forecast is None:
+        if has_log:
+            text = "no running sidecar says when its audit log will have used up its space"
+            yield Finding("skipped", text, "Start the sidecar, or upgrade it.")
+    elif forecast.closes_soon:
+        is_disk = state["audit"]["disk_limited_logs"] > 0
+        usage = None if is_disk else DiskUsage(0, audit.disk_budget_bytes)
+        yield Finding("warning", forecast.text, early_prune.advice(audit, usage))
+    else:
+        yield Finding("ok", forecast.text)
 
 
 def _log_of_other_key(sidecar: SidecarConfig) -> Iterator[Finding]:

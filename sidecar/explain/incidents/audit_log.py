@@ -5,7 +5,10 @@ from sidecar.explain.runbook import Runbook, Step
 _CHECK = "epochgate check --only disk"
 _PRUNE = 'epochgate audit prune --archive "$ARCHIVE"'
 _ARCHIVE = {"ARCHIVE": "Folder on another disk that gets a copy of the log."}
-_ALERTS = ("EpochgateAuditDiskFull", "EpochgateAuditDiskFilling", "EpochgateLocalHold")
+_ALERTS = (
+    "EpochgateAuditDiskFull", "EpochgateAuditDiskFilling", "EpochgateAuditBudgetRunningOut",
+    "EpochgateLocalHold",
+)  # fmt: skip
 
 INCIDENTS = (
     Runbook(
@@ -24,7 +27,8 @@ INCIDENTS = (
             ),
             Step(
                 "To prevent this, add a sink or repair it, and set `audit.retention`. The sidecar "
-                "then makes room by itself."
+                "then makes room by itself. With `audit.whenFull: prune`, it also does so without "
+                "a sink, and the oldest records are lost."
             ),
         ),
         variables=_ARCHIVE,

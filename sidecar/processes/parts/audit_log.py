@@ -49,6 +49,7 @@ DIGEST_KEY = "digest.key"
 # the digest of the configuration, which an epoch can require, and the file may be missing.
 POD_DIGEST_KEY = Path("/etc/epochgate/credentials/digest-key")
 
+_LOWEST = frozenset({"budget_left_s", "prunes_at_budget"})  # any one log can close the gate
 _DIGEST_HINT = "see spec.audit.digestKeyFile; `openssl rand -hex 32` makes one"
 
 
@@ -115,6 +116,10 @@ class AuditLog:
             "disk_bytes": gauges.disk_bytes, "disk_budget_bytes": gauges.disk_budget_bytes,
             "low_space_logs": int(gauges.space.is_low), "full_logs": int(gauges.space.is_full),
             "counted_denials": self.recorder.counted_denials,
+            "growth_bytes_per_s": gauges.space.growth_bytes_per_s,
+            "budget_left_s": gauges.space.left_s,
+            "disk_limited_logs": int(gauges.space.is_disk_limit),
+            "prunes_at_budget": int(gauges.space.prunes_at_budget),
         }  # fmt: skip
 
     def finish(self) -> None:
@@ -123,6 +128,14 @@ class AuditLog:
         self.recorder.record_counted_denials(clock.now())
         self.recorder.record_state_change("stop", {}, clock.now())
         self.sequencer.stop()
+
+
+def add_states(total: Mapping[str, int], other: Mapping[str, int]) -> dict[str, int]:
+    """Return the figures for /v1/state of two logs together."""
+    return {
+        name: min(value, other.get(name, value)) if name in _LOWEST else value + other.get(name, 0)
+        for name, value in total.items()
+    }
 
 
 def load_keys(config: sections.SidecarConfig) -> Keys:

@@ -198,6 +198,21 @@ async def test_the_gate_stays_closed_when_temporary_space_is_returned(tmp_path, 
             assert rig.gate.snapshot.holds == (holds.BUDGET_FULL,) * is_closed
 
 
+@pytest.mark.parametrize(
+    ("sinks", "is_pruned"), [((), True), ((COPY,), True), ((REQUIRED,), False)]
+)
+@pytest.mark.usefixtures("no_grace")
+async def test_a_log_that_may_prune_without_a_copy_waits_only_for_a_required_sink(
+    tmp_path, sinks, is_pruned
+):
+    async with running(tmp_path, sinks=sinks, retention_ms=0, when_full="prune") as rig:
+        await rig.fill()
+        await rig.settle()
+        assert (rig.pruned > 0, not rig.gate.snapshot.holds) == (is_pruned, is_pruned)
+        assert rig.log.state()["prunes_at_budget"] == is_pruned
+        assert len(segments.find(rig.folder)) >= 4
+
+
 async def test_a_cursor_of_another_history_confirms_nothing(tmp_path):
     async with running(tmp_path) as rig:
         await rig.fill()

@@ -135,6 +135,17 @@ def test_a_used_up_budget_fails(deployment):
     )
 
 
+@pytest.mark.parametrize(("prunes", "result"), [(0, "warning"), (1, "ok")])
+def test_a_budget_that_will_close_the_gate_soon_is_a_warning(deployment, prunes, result):
+    assert "skipped: no running sidecar says when" in problems(deployment, "disk")
+    deployment.local_state["audit"] = {
+        "budget_left_s": 9 * 86_400, "growth_bytes_per_s": 11_000, "prunes_at_budget": prunes,
+        "disk_limited_logs": 0,
+    }  # fmt: skip
+    found = commands.CHECKS["disk"](deployment)
+    assert [one.result for one in found if "its budget in 9 days" in one.text] == [result]
+
+
 def test_a_gate_that_is_closed_only_by_its_status_port_fails(deployment):
     (name,) = deployment.fleet.sidecars
     deployment.local_state.update(instance=name, state="contained", reason="EG703")

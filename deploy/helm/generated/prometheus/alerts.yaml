@@ -249,6 +249,16 @@ groups:
           runbook_url: "{{ $externalURL }}/user/runbooks/EpochgateFleetDiverged.md"
   - name: epochgate-audit
     rules:
+      - alert: EpochgateAuditBudgetRunningOut
+        expr: |
+          epochgate_audit_budget_left_seconds < 30 * 86400
+          unless (epochgate_audit_prunes_at_budget == 1 or epochgate_audit_full_logs > 0)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} will use up its space in {{ $value | humanizeDuration }}"
+          description: The gate then closes. Add a sink, raise `audit.diskBudget`, or lower `audit.retention`.
+          runbook_url: "{{ $externalURL }}/user/runbooks/EpochgateAuditBudgetRunningOut.md"
       - alert: EpochgateAuditDiskFilling
         expr: epochgate_audit_low_space_logs > 0 unless epochgate_audit_full_logs > 0
         for: 5m
