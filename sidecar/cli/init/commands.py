@@ -22,6 +22,7 @@ from sidecar.cli.output.console import USAGE, CliError
 from sidecar.cli.scaffold import option_values, specs
 from sidecar.cli.scaffold.policies import READY_MADE
 from sidecar.config import units
+from sidecar.config.field import WHEN_FULL
 from sidecar.config.traffic import Address
 
 T = TypeVar("T")
@@ -35,6 +36,9 @@ PLATFORMS: Mapping[str, Callable[[Plan], Platform]] = {
 }
 _PORT_MAX = 65535
 _PEERS_ADVISED = 3
+_WHEN_FULL_QUESTION = (
+    "When an audit log is full: close the gate, or prune its oldest records? (close, prune)"
+)
 
 EXAMPLES = """\b
 Examples:
@@ -77,17 +81,22 @@ Examples:
               help="Region of the sidecars. An epoch can be limited to regions.")  # fmt: skip
 @click.option("--image", default=IMAGE, show_default=True, type=option_values.image,
               help="Container image of Epochgate, for Compose, Kubernetes and Helm.")  # fmt: skip
+@click.option("--when-full", type=click.Choice(WHEN_FULL, case_sensitive=False),
+              show_default=WHEN_FULL[0],
+              help="What a sidecar does when its audit log has used up its budget and no sink has "
+                   "a copy: `close` keeps all records and denies requests, `prune` deletes the "
+                   "oldest records.")  # fmt: skip
 @click.option("-y", "--yes", is_flag=True, help="Use the defaults instead of asking on a terminal.")
 def init(  # noqa: PLR0913, one argument for each option
     *, target: Path, domain: str | None, peers: tuple[str, ...], services: tuple[str, ...],
     policy: str | None, port: int | None, platform: str, listen: Address | None, region: str,
-    image: str, namespaces: tuple[str, ...], yes: bool,
+    image: str, namespaces: tuple[str, ...], when_full: str | None, yes: bool,
 ) -> None:  # fmt: skip
     """Create the keys and all files of a deployment in FOLDER, and print the next commands.
 
-    On a terminal, the command asks for the domain, the peers and the services, unless options name
-    them. It starts nothing and connects to nothing. In and below FOLDER, other commands find the
-    peers, the trust document and the keys by themselves.
+    On a terminal, the command asks for the domain, the peers, the services and what happens when an
+    audit log is full, unless options name them. It starts nothing and connects to nothing. In and
+    below FOLDER, other commands find the peers, the trust document and the keys by themselves.
     """
 
     def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
@@ -122,6 +131,7 @@ def init(  # noqa: PLR0913, one argument for each option
         raise CliError("--namespace: this option needs --for helm", USAGE)
     else:
         plan = _avoid_taken_ports(plan, may_move=listen is None)
+    plan = replace(plan, when_full=when_full or ask(_WHEN_FULL_QUESTION, WHEN_FULL[0], _when_full))
     chosen = PLATFORMS[platform](plan)
     _write_completely(plan, chosen)
     _print_result(plan, chosen)
@@ -143,6 +153,12 @@ def _services(text: str) -> tuple[str, ...]:
         return tuple(dict.fromkeys(map(option_values.name, text.replace(",", " ").split() or [""])))
     except click.BadParameter as error:
         raise click.BadParameter(error.message, param_hint="--service") from None
+
+
+def _when_full(text: str) -> str:
+    if (word := text.strip().lower()) not in WHEN_FULL:
+        raise click.BadParameter(f"{text!r} is none of {', '.join(WHEN_FULL)}")
+    return word
 
 
 def _namespaces(text: str) -> tuple[str, ...]:

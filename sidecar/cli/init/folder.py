@@ -124,6 +124,12 @@ def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
         steps.append(
             "Use peers outside the cluster (--peer); the peers of the chart are for a trial."
         )
+    copy = "the log store" if platform.is_injected else "a sink"
+    effect = "loses its oldest records" if plan.when_full == "prune" else "closes the gate"
+    steps.append(
+        f"Watch `epochgate status`: a full audit log {effect}, unless {copy} has a copy "
+        f"(audit.whenFull: {plan.when_full})."
+    )
     return steps
 
 

@@ -52,6 +52,8 @@ def _values(plan: Plan) -> dict[str, Any]:
         values["image"] = _image(plan.image)
     values["namespaces"] = list(plan.namespaces)
     values["services"] = {name: {"port": plan.upstream.port} for name in plan.services}
+    if plan.audit_choices:
+        values["sidecar"] = {"config": {"audit": plan.audit_choices}}
     if plan.peers:
         values["peers"] = {
             "urls": list(plan.peers),

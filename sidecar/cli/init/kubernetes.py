@@ -110,7 +110,7 @@ def _configuration(plan: Plan, role: Role) -> str:
     spec = role.spec | {key: example[key] for key in ("trust", "state", "listen")}
     if role.kind == "sidecar":
         audit = {key: example["audit"][key] for key in ("retention", "diskBudget")}
-        spec |= {"sync": {"peers": peers}, "audit": audit}
+        spec |= {"sync": {"peers": peers}, "audit": audit | plan.audit_choices}
     else:
         spec |= {"peers": peers, "keys": example["keys"]}
     return role.manifest(plan.domain, spec)

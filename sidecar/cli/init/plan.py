@@ -7,6 +7,7 @@ from typing import Any
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.scaffold import accounts, keys, specs
 from sidecar.cli.scaffold.specs import HOST, INBOUND
+from sidecar.config.field import WHEN_FULL
 from sidecar.config.roles.console import DEFAULT_ADDRESS
 from sidecar.config.traffic import Address
 
@@ -52,6 +53,7 @@ class Plan:
         listen: The address for clients.
         image: The container image of Epochgate.
         namespaces: The Kubernetes namespaces whose pods the Helm chart gives a gate.
+        when_full: The value of `audit.whenFull`.
     """
 
     folder: Path
@@ -64,6 +66,12 @@ class Plan:
     listen: Address
     image: str
     namespaces: tuple[str, ...] = ()
+    when_full: str = WHEN_FULL[0]
+
+    @property
+    def audit_choices(self) -> dict[str, str]:
+        """The keys of `audit` for which the user did not choose the default."""
+        return {} if self.when_full == WHEN_FULL[0] else {"whenFull": self.when_full}
 
     def port(self, usual: int) -> int:
         """Return a port that has its usual distance from the port for clients."""
@@ -106,10 +114,11 @@ class Plan:
         roles: list[Role] = []
         for name in self.services:
             peers = specs.service_peer_entries(self.peer_urls, self.domain, name)
+            spec = specs.sidecar(name, self.region, peers, self.listen, status)
+            spec["audit"] |= self.audit_choices
             roles.append(Role(
                 "sidecar", f"sidecar-{name}", f"sidecar-{name}.yaml" if roles else "sidecar.yaml",
-                specs.sidecar(name, self.region, peers, self.listen, status),
-                (accounts.service_password_file(name), accounts.DIGEST_KEY_FILE),
+                spec, (accounts.service_password_file(name), accounts.DIGEST_KEY_FILE),
             ))  # fmt: skip
         return roles
 

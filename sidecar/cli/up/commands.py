@@ -17,6 +17,7 @@ from sidecar.cli.output.next_command import CONTEXT_OPTION
 from sidecar.cli.scaffold import keys, option_values
 from sidecar.cli.scaffold.policies import READY_MADE, ROUTES_FILE
 from sidecar.cli.up import (
+    audit_pruning,
     children,
     gate_files,
     policy_choice,
@@ -67,8 +68,8 @@ def up(
     continues with them at the next start. In and below the current folder, other commands find this
     gate by themselves.
 
-    All keys are in one folder, so use this gate for trials and development. For production, use
-    `epochgate init`.
+    All keys are in one folder, so use this gate for trials and development. It deletes its
+    oldest audit records before the log reaches 8 GiB. For production, use `epochgate init`.
 
     If one of the processes ends, the command starts it again. Exit status 69: the gate could not
     start, or a process that it needs keeps failing.
@@ -84,7 +85,10 @@ def up(
     context_folder.create(folder, SETTINGS)
     with gate_files.locked(folder):
         gate_files.create_keys(folder, len(urls) or gate_files.EMBEDDED_PEERS)
-        gate_files.configure(folder, load_trust(folder / keys.TRUST_FILE), urls, listen)
+        trust = load_trust(folder / keys.TRUST_FILE)
+        gate_files.configure(folder, trust, urls, listen)
+        if note := audit_pruning.enable_for_earlier_gate(folder, trust.domain):
+            console.print_text(f"note: {note}", err=True)
         policy_choice.write_files(folder, last, chosen, address, found)
         is_recognised = policy is None and (last.is_recognised if last.policy else bool(found))
         # With --policy, this policy also replaces one that the user has issued in the meantime.

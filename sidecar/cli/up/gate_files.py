@@ -110,6 +110,7 @@ def configure(folder: Path, trust: Trust, peers: Sequence[str], listen: Address 
     sidecar = specs.sidecar(_SERVICE, "local", readers, inbound, sidecar_status)
     # No load balancer has to notice the end, and Ctrl-C must not wait for streams.
     sidecar["drain"] = {"delay": "0ms", "timeout": "0ms"}
+    sidecar["audit"]["whenFull"] = "prune"  # nobody watches the disk space of a trial
     _update(folder / SIDECAR_FILE, SIDECAR, sidecar)
     _update(
         folder / AUTHORITY_FILE, AUTHORITY, specs.authority(1, writers, authority_status, public)

@@ -13,6 +13,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
+from sidecar.cli.up import audit_pruning
 from sidecar.cli.up.gate_epoch import GateEpoch
 from sidecar.core import canonical
 from sidecar.core.reason import BY_CODE
@@ -64,6 +65,7 @@ def print_summary(
     _print_row("Status", f"{status_url} (serves /v1/state, /readyz and /metrics)")
     if console_url is not None:
         _print_row("Console", f"{console_url} (open it in your browser)")
+    _print_row("Audit log", audit_pruning.describe(folder))
     _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
     console.print_text(
         "", "Try these in another terminal, in this folder:",
@@ -89,7 +91,7 @@ def describe_state(state: Mapping[str, Any]) -> str:
 
 
 def new_warnings(log: BinaryIO) -> Iterator[str]:
-    """Yield the warnings and errors that the sidecar has logged since the last call."""
+    """Yield the sidecar's warnings, errors and early prunes since the last call."""
     for line in log:
         try:
             entry = json.loads(line)
@@ -100,6 +102,8 @@ def new_warnings(log: BinaryIO) -> Iterator[str]:
             advice = entry.pop("advice", "")
             details = " ".join(f"{key}={value}" for key, value in entry.items() if key != "ts")
             yield f"{level}: {event}: {entry.get('message', details)}. {advice}".rstrip()
+        elif event == "audit_pruned" and entry.get("cause") == "budget":
+            yield f"note: to make room, the audit log now begins at record {entry.get('records')}."
 
 
 def _describe_rules(permits: list[RuleBody]) -> Iterator[str]:

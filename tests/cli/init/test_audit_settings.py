@@ -20,6 +20,21 @@ def test_the_sidecar_has_a_budget_and_a_retention(tmp_path, monkeypatch, platfor
         assert any("/readyz?local" in path.read_text() for path in tmp_path.rglob("*.yaml"))
 
 
+@pytest.mark.parametrize("platform", ["local", "kubernetes", "helm"])
+@pytest.mark.parametrize(
+    ("option", "says"), [("", "closes the gate"), ("--when-full prune", "loses its oldest records")]
+)
+def test_a_full_log_keeps_its_records_unless_the_user_chooses_pruning(
+    tmp_path, monkeypatch, platform, option, says
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    result = CliRunner().invoke(epochgate, f"init . --for {platform} {option}")
+    assert f"a full audit log {says}" in result.stdout
+    written = "".join(path.read_text() for path in tmp_path.glob("*.yaml"))
+    assert ("whenFull: prune" in written) == bool(option)
+
+
 @pytest.mark.parametrize(
     ("platform", "file"),
     [("local", "sidecar.yaml"), ("systemd", "systemd/install.sh"), ("compose", "compose.yaml"),

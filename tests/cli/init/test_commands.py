@@ -81,12 +81,16 @@ def test_each_sidecar_gets_only_the_password_of_its_service(run, tmp_path, platf
 
 def test_a_terminal_is_asked_until_each_answer_is_valid(run, tmp_path, monkeypatch):
     monkeypatch.setattr(questions, "can_ask", lambda: True)
-    result = run("init .", input="My Fleet\nmine\n6379 6380 6381\nchat, embed\nOllama\n\n")
+    result = run(
+        "init .", input="My Fleet\nmine\n6379 6380 6381\nchat, embed\nOllama\n\nx\nPrune\n"
+    )
     assert "try 'my-fleet'" in result.output
     config = read.read_sidecar(tmp_path / "sidecar-embed.yaml", {}).config
     assert [peer.port for peer in config.sync.peers] == [6379, 6380, 6381]
     assert config.sync.peers[0].username == "mine/embed"
     assert "127.0.0.1:11434" in result.stdout
+    assert "'x' is none of close, prune" in result.output
+    assert config.audit.when_full == "prune"
 
 
 @pytest.mark.parametrize(
