@@ -225,7 +225,7 @@ class IssuerDriver:
     def envelopes(self) -> list[bytes]:
         """The trust documents and the orders in the state."""
         state = self._issuer.state
-        return [*state.documents.values(), *(order.raw for order in state.halts.orders)]
+        return [*state.documents.values(), *(order.raw for order in state.seen_orders)]
 
     @property
     def content_store(self) -> ContentStore:

@@ -108,9 +108,10 @@ class View:
     def with_orders(self, raws: Iterable[bytes], now: WallMs) -> "View":
         """Return the view with those of the envelopes that are valid halts and clears."""
         valid = []
-        for raw in set(raws).difference(order.raw for order in self.orders.orders):
+        for raw in set(raws).difference(order.raw for order in self.orders.with_drills):
             try:
-                valid.append(halt.open_order(raw, self.trust, now))
+                if not self.orders.is_replaced(halt.parse_unverified(raw)):
+                    valid.append(halt.open_order(raw, self.trust, now))
             except ProtocolError:
                 continue
         orders = self.orders.union(valid)

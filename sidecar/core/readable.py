@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from sidecar import __version__
 from sidecar.core import canonical
 from sidecar.core.canonical import Json
-from sidecar.core.objects import epoch, trust
+from sidecar.core.objects import epoch, halt, trust
 from sidecar.core.objects.beat import BeatBody
 
 FIRST_VERSION = "0.1.0"
@@ -49,7 +49,9 @@ SERVICE_ENTRIES = Feature(
     "entries for single services", "0.2.0", epoch.STATEMENT_TYPE, ("predicate", "services")
 )
 KEY_HOLDERS = Feature("names of key holders", "0.3.0", trust.TYPE, ("keys", "*", "holder"))
-FEATURES = (SERVICE_ENTRIES, KEY_HOLDERS)
+TRANSIENT_DRILLS = Feature("transient drills", "0.4.0", halt.TYPE, ("transient",))
+COMPACTIONS = Feature("compactions of ended halts", "0.4.0", halt.TYPE, ("compaction",))
+FEATURES = (SERVICE_ENTRIES, KEY_HOLDERS, TRANSIENT_DRILLS, COMPACTIONS)
 
 
 def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -> list[Feature]:

@@ -27,7 +27,7 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
 from sidecar.sync.peer_diagnosis import describe_reply, quote
 
-ELEMENTS_MAX = 4096  # per array; a domain has a few hundred orders at most
+ELEMENTS_MAX = 16_384  # per array; far more than the orders that a domain should have
 ELEMENT_BYTES = 16  # what each element costs with `value_max_bytes`, so that empty ones are limited
 DEPTH_MAX = 2  # SCAN replies with an array in an array
 LINE_MAX_BYTES = 64 * 1024

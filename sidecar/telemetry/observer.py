@@ -178,8 +178,8 @@ class Observer:
             )  # fmt: skip
 
     def _report_orders(self, before: Snapshot, snapshot: Snapshot) -> None:
-        reported = {order.sha256 for order in before.orders.orders}
-        for order in snapshot.orders.orders:
+        reported = {order.sha256 for order in before.orders.with_drills}
+        for order in snapshot.orders.with_drills:
             if order.sha256 not in reported:
                 body = order.body
                 self._log.warning(

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar import __version__
 from sidecar.core import canonical, readable
-from sidecar.core.objects import epoch, services, trust
+from sidecar.core.objects import epoch, halt, services, trust
 from sidecar.core.readable import FEATURES, SERVICE_ENTRIES, Feature
 from sidecar.core.rules import policy, profile, routes
 from tests import builders
@@ -45,7 +45,7 @@ def test_an_unknown_version_counts_as_the_oldest(build, can_read):
 
 def test_only_objects_that_commands_check_have_features():
     """Before you add a field to another object, let its command call `check_readers`."""
-    checked = {epoch.STATEMENT_TYPE, policy.TYPE, routes.TYPE, profile.TYPE, trust.TYPE}
+    checked = {epoch.STATEMENT_TYPE, policy.TYPE, routes.TYPE, profile.TYPE, trust.TYPE, halt.TYPE}
     assert {feature.object_type for feature in FEATURES} <= checked
 
 

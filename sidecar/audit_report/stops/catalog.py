@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 import msgspec
+from msgspec import UNSET
 
 from sidecar.audit_report.stops.stop import Kind, Order
 from sidecar.core.canonical import Count, Id16
@@ -124,6 +125,7 @@ class Catalog:
     def __init__(self) -> None:
         self.stops: dict[str, KnownStop] = {}
         self._clears: dict[str, dict[str, Order]] = {}
+        self._compacted: dict[str, Order] = {}  # ID -> the first valid compaction that lists it
 
     def add_signed(
         self, order: halt.Order, signed_by: SignedBy | None, recorded_at: int | None = None, *,
@@ -142,7 +144,11 @@ class Catalog:
             body.halt_id, order.sha256, body.issued_at, body.reason, body.requested_by, signed_by,
             recorded_at, is_void and body.action == "clear",
         )  # fmt: skip
-        self._add(described, body.scope, body.clears)
+        if body.compaction is UNSET:
+            self._add(described, body.scope, body.clears)
+        elif not is_void:
+            ended = (*body.compaction.halts, *body.compaction.quarantines)
+            self._compacted = {**dict.fromkeys(ended, described), **self._compacted}
 
     def add_recorded(self, order: RecordedOrder, recorded_at: int | None = None) -> None:
         """Add an order of which only a record is known, and no signature."""
@@ -169,6 +175,11 @@ class Catalog:
 
         A clear whose ID names no halt has ended a quarantine, even if no log shows its beginning.
         """
+        for stop in self.stops.values():
+            # A compaction ends a stop whose own clear is unknown, or was signed by revoked keys.
+            compaction = self._compacted.get(stop.id)
+            if compaction is not None and all(clear.is_void for clear in stop.clears.values()):
+                stop.clears[compaction.sha256] = compaction
         unseen = (
             KnownStop(evidence, min(one.issued_at for one in clears.values()), None, None, clears)
             for evidence, clears in self._clears.items()

@@ -248,6 +248,8 @@ class OrderRequest:
         requested_by: Who requested the order.
         challenge: Text that sidecars repeat in their reports, to prove that they read the order; or
             None.
+        is_transient: Whether a drill is deleted after a while. Older versions cannot read it.
+        compaction: What a clear replaces that stands for all ended halts; or None.
     """
 
     reason: str
@@ -256,6 +258,13 @@ class OrderRequest:
     clears: str | None = None
     requested_by: str = "operator"
     challenge: str | None = None
+    is_transient: bool = False
+    compaction: halt.Compaction | None = None
+
+    @property
+    def is_halt(self) -> bool:
+        """Whether the order is a halt or a drill, and no clear."""
+        return self.clears is None and self.compaction is None
 
 
 def make_order(
@@ -274,9 +283,7 @@ def make_order(
     Raises:
         CeremonyError: there are too few keys, or sidecars would not accept the order.
     """
-    what, roles = (
-        ("a halt", halt.HALT_ROLES) if request.clears is None else ("a clear", halt.CLEAR_ROLES)
-    )
+    what, roles = ("a halt", halt.HALT_ROLES) if request.is_halt else ("a clear", halt.CLEAR_ROLES)
     keys = select_keys(trust, roles, keys, what, now)
     try:
         return halt.open_order(sign_order(trust, order_id, request, keys, now).raw, trust, now)
@@ -294,7 +301,7 @@ def sign_order(
         domain=trust.domain,
         halt_id=order_id,
         seq=max(1, now),  # increases without a read from the peers, which may be unavailable
-        action="halt" if request.clears is None else "clear",
+        action="halt" if request.is_halt else "clear",
         scope=halt.Scope(kind=request.kind, value=request.value),
         challenge=request.challenge,
         clears=request.clears,
@@ -302,6 +309,8 @@ def sign_order(
         reason=request.reason,
         issued_at=now,
         requested_by=request.requested_by,
+        transient=True if request.is_transient else UNSET,
+        compaction=request.compaction or UNSET,
     )
     try:
         raw = signer.sign(halt.PAYLOAD_TYPE, canonical.dump(body), *keys)

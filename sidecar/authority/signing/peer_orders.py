@@ -8,6 +8,7 @@ Rules:
   therefore included. A clear counts only if the newest document accepts it.
 """
 
+import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -22,7 +23,10 @@ from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
+
+COUNT_MAX_BYTES = 1024  # of a reply with a number, or with an error
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,11 +101,29 @@ async def find_lost_orders(
 ) -> list[str]:
     """Return the instances that know more halts and clears than a read quorum of the peers holds.
 
-    Nothing deletes an order, so all peers have lost one before an authority could store it. The
-    orders are counted without verification, because sidecars also keep those of revoked keys.
+    The number of the orders never falls, so all peers have lost one before an authority could store
+    it. The orders are not verified, because sidecars also keep those of revoked keys.
     """
     key = redis_keys.halts_key(trust.domain)
     envelopes, results = await peer_objects.read_unverified(peers, (), (key,))
     if len(peer_objects.answering(peers, results)) < trust.body.quorum.r:
         return []
-    return sorted(report.instance for report in reports if report.halts.seq > len(envelopes))
+    orders = []
+    for raw in envelopes:
+        with suppress(ProtocolError):
+            orders.append(halt.parse_unverified(raw))
+    held = NO_HALTS.union(orders).seq
+    return sorted(report.instance for report in reports if report.halts.seq > held)
+
+
+async def count_orders(peers: Sequence[PeerLike], domain: str) -> dict[str, int]:
+    """Return peer -> number of values in its hash of orders, for the peers that tell it."""
+    command = ("HLEN", redis_keys.halts_key(domain))
+
+    async def count(peer: PeerLike) -> object:
+        with suppress(PeerError):
+            return (await peer.run([command], COUNT_MAX_BYTES, b"count-orders"))[0]
+        return None
+
+    counts = zip(peers, await asyncio.gather(*map(count, peers)), strict=True)
+    return {peer.id: number for peer, number in counts if isinstance(number, int)}

@@ -25,7 +25,7 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects import halt
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.objects.halt import Order
+from sidecar.core.objects.halt import Order, OrderSet
 from sidecar.core.objects.trust import Floors, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
@@ -83,8 +83,9 @@ def next_floors(state: FleetState, before: Floors, after: Trust, now: WallMs) ->
         for key in keys
         if key in before.beat or key in state.beats
     }
-    unreadable = _count_unreadable(state, after, now)
-    return Floors(epoch=mark, beat=beats, halt=max(len(state.orders), before.halt) - unreadable)
+    held = OrderSet(state.orders).seq
+    unreadable = held - count_readable(state.orders, after, now)
+    return Floors(epoch=mark, beat=beats, halt=max(held, before.halt) - unreadable)
 
 
 async def read_beats(peer: PeerLike, trust: Trust, now: WallMs) -> list[Beat]:
@@ -102,8 +103,9 @@ async def read_beats(peer: PeerLike, trust: Trust, now: WallMs) -> list[Beat]:
     return [beat for beat in beats if beat.body.domain == trust.domain]
 
 
-def _count_unreadable(state: FleetState, after: Trust, now: WallMs) -> int:
-    return sum(not is_readable(order, after, now) for order in state.orders)
+def count_readable(orders: Sequence[Order], after: Trust, now: WallMs) -> int:
+    """Return the number of the set of orders that a new sidecar has under a trust document."""
+    return OrderSet(tuple(one for one in orders if is_readable(one, after, now))).seq
 
 
 def is_readable(order: Order, after: Trust, now: WallMs) -> bool:

@@ -40,19 +40,28 @@ async def check_readers(
     features = readable.features_in(objects)
     if not features:
         return []
-    builds = await _authority_builds(peers, trust, await peer_objects.read_beats(peers, trust, now))
-    builds |= {
-        member.name: member.report.body.build
-        for member in await read_instances(peers, trust, now)
-        if scope is None or _is_in_scope(member, scope)
-    }
-    problems = [text for feature in features if (text := _describe(feature, builds))]
+    members = await read_instances(peers, trust, now)
+    in_scope = [member for member in members if scope is None or _is_in_scope(member, scope)]
+    problems = await find_old_readers(peers, trust, features, in_scope, now)
     if problems and not force:
         raise CeremonyError(
             f"{'; '.join(problems)}. Upgrade them first. With --force, such sidecars deny all "
             "requests until they are upgraded, and such authorities keep naming the previous epoch"
         )
     return problems
+
+
+async def find_old_readers(
+    peers: Sequence[PeerLike],
+    trust: Trust,
+    features: Iterable[readable.Feature],
+    members: Iterable[Member],
+    now: WallMs,
+) -> list[str]:
+    """Return a sentence for each feature that an authority or one of the members cannot read."""
+    builds = await _authority_builds(peers, trust, await peer_objects.read_beats(peers, trust, now))
+    builds |= {member.name: member.report.body.build for member in members}
+    return [text for feature in features if (text := _describe(feature, builds))]
 
 
 async def _authority_builds(

@@ -14,7 +14,7 @@ from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.authority.signing.peer_orders import PeerOrders
 from sidecar.cli.fleet_status import reports
-from sidecar.cli.halt import delivery, quarantine
+from sidecar.cli.halt import compacting, delivery, quarantine
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console
@@ -74,6 +74,7 @@ def clear_halt(
     delivery.print_delivery("clear", reach, results, output, fields)
     if undo and output != "json":
         console.print_text("To undo this, halt again:", f"  {undo}", err=True)
+    compacting.compact_if_full(target, found, request.requested_by, keys)
     _warn_of_other_halts(others, members)
     reach.check("clear", "whose sidecars may stay closed")
 

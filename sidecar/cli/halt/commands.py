@@ -8,7 +8,7 @@ import re
 import click
 
 from sidecar.authority.signing.object_signer import OrderRequest
-from sidecar.cli.halt import clearing, halting, quarantine
+from sidecar.cli.halt import clearing, compacting, halting, quarantine
 from sidecar.cli.halt import scope as scopes
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.peer_options import (
@@ -44,6 +44,8 @@ Example:
     --key keys/resume-1.key --key keys/resume-2.key --reason "fixed and reviewed"
   epochgate clear --quarantine --config authority.yaml \\
     --key keys/resume-1.key --key keys/resume-2.key --reason "second authority stopped"
+  epochgate clear --compact --config authority.yaml \\
+    --key keys/resume-1.key --key keys/resume-2.key
 """
 
 
@@ -102,6 +104,12 @@ def halt(
               help="Status port or state folder of a quarantined sidecar of release 0.1, whose "
                    "reports do not name its evidence. Separate several by commas, or repeat "
                    "the option.")  # fmt: skip
+@click.option("--compact", is_flag=True,
+              help="End no halt, but replace all halts that have ended, their clears and old "
+                   "drills by one order. All processes need version 0.4.0.")  # fmt: skip
+@click.option("--force", is_flag=True,
+              help="With --compact, sign although running sidecars or authorities are too old to "
+                   "read the order.")  # fmt: skip
 @click.option("--reason", default="no reason given",
               help="Reason for ending the halt, as free text. The signed order contains this "
                    "text.")  # fmt: skip
@@ -111,6 +119,8 @@ def clear(
     *,
     halt_id: str | None,
     is_quarantine: bool,
+    compact: bool,
+    force: bool,
     sidecars: tuple[str, ...],
     options: PeerOptions,
     keys: tuple[str, ...],
@@ -127,10 +137,14 @@ def clear(
     with --quarantine, the command clears all that have the same cause, in the whole fleet. With
     --quarantine, it exits with status 1 if a sidecar is still quarantined 5 seconds later.
 
+    Ended halts stay on the peers until --compact replaces them. If the peers hold 512 orders, each
+    clear does that as well.
+
     The trust document sets how many resume keys must sign. Repeat --key for each of these keys.
 
     Exit status 75: the command was given the peers of several regions, and the clear may not have
-    reached one of them. `epochgate peers repair` completes the delivery. 69: too few peers answer.
+    reached one of them. `epochgate peers repair` completes the delivery. With --compact, 75 also
+    means that no authority has deleted the replaced orders. 69: too few peers answer.
     """
     halt_id = halt_id and halt_id.strip().lower()
     if halt_id is not None and not _ID.fullmatch(halt_id):
@@ -139,10 +153,17 @@ def clear(
             "epochgate halts",
             console.USAGE,
         )
+    if compact and (halt_id or is_quarantine or sidecars):
+        message = "clear: --compact ends no halt; leave out HALT_ID, --quarantine and --sidecar"
+        raise CliError(message, console.USAGE)
+    if force and not compact:
+        raise CliError("clear: --force has an effect only with --compact", console.USAGE)
     request = OrderRequest(said["reason"], clears=halt_id, requested_by=said["by"])
     target, signers = options.resolve(), load_keys(keys)
     places = [place.strip() for value in sidecars for place in value.split(",") if place.strip()]
-    if is_quarantine or places:
+    if compact:
+        compacting.compact(target, request, signers, output, force=force)
+    elif is_quarantine or places:
         quarantine.clear_quarantine(target, request, signers, output, places)
     else:
         clearing.clear_halt(target, request, signers, output)

@@ -18,6 +18,7 @@ from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.live_fleet import GAP_ADVICE
+from sidecar.cli.halt.drills import prepare_drill
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
 from sidecar.cli.output import console
@@ -63,6 +64,10 @@ def halt_check(
     --timeout expires first, the command lists the sidecars that have not answered and exits with
     status 124.
 
+    Authorities record the drill, and delete it from the peers after five minutes. While a running
+    process is older than version 0.4.0, the drill stays until `epochgate clear --compact`. If a
+    peer holds 2,048 orders, the command signs nothing and exits with status 65.
+
     Exit status 75: the command was given the peers of several regions, and the drill may not have
     reached one of them.
     """
@@ -75,7 +80,8 @@ def halt_check(
         only = [service] if service else []
         quorum = trust.body.quorum
         watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT], quorum=quorum)
-        services = {member.report.body.service for member in await watch.read(now)}
+        members = await watch.read(now)
+        services = {member.report.body.service for member in members}
         if len(watch.failures) == len(peers):
             why = explain_failures(watch.failures)
             what = "returned the reports" if watch.has_wrong_account else "answered"
@@ -85,9 +91,10 @@ def halt_check(
             hint = suggest_name(service, {member.report.body.service for member in everybody})
             console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
         challenge = _fresh_challenge()
-        order = object_signer.make_order(
-            trust, _fresh_challenge(), _drill(challenge, service), signers, now.wall
-        )
+        answering = [peer for peer in peers if peer.id not in watch.failures]
+        request = _drill(challenge, service)
+        request = await prepare_drill(answering, trust, request, None if service else members)
+        order = object_signer.make_order(trust, _fresh_challenge(), request, signers, now.wall)
         loop = asyncio.get_running_loop()
         began_s = loop.time()
         results = await publish_order(peers, trust, order)

@@ -20,6 +20,7 @@ from sidecar.authority.signing.peer_failures import advise
 from sidecar.authority.signing.peer_objects import TooFewPeersError
 from sidecar.cli.fleet_status import other_deployment, reports
 from sidecar.cli.halt import delivery, known_names
+from sidecar.cli.halt.drills import prepare_drill
 from sidecar.cli.halt.known_names import KnownNames
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
@@ -73,6 +74,8 @@ def place_halt(
     try:
         if route is not None or _key_problem(trust, keys):
             trust = target.run(lambda peers: _look_up(peers, target.trust, keys, route))
+        if request.kind == "drill":
+            request = target.run(lambda peers: prepare_drill(peers, trust, request, None))
         now = clock.now().wall
         order = object_signer.sign_order(trust, delivery.fresh_id(), request, keys, now)
     except CeremonyError as error:

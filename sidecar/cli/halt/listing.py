@@ -27,6 +27,8 @@ from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.unreached_regions import REPAIR
 from sidecar.core.log.record import Record
+from sidecar.core.objects.halt import OrderSet
+from sidecar.core.objects.trust import Role, Trust
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
@@ -51,6 +53,7 @@ def halts(
     """List all halts, oldest first, with their clears and who signed them.
 
     The list includes cleared halts. It also includes drills, which are tests that stop nothing.
+    The peers keep drills for five minutes, and ended halts until `epochgate clear --compact`.
     "Signed by" is what the signatures prove. "Says it is" is the text of --by, which proves
     nothing. The orders are read from the peers, or with --governance from the records of the
     authorities. --since and --until select the halts that were in force at some time in between.
@@ -111,14 +114,33 @@ def _add_from_peers(catalog: Catalog, target: PeerTarget) -> str | None:
             f"{delivery.clear_command(found.trust, halt_id)}",
             err=True,
         )
-    for order in found.orders.union(found.outdated.orders).orders:
-        is_void = order in found.outdated.orders
-        catalog.add_signed(order, order_signers(found.chain, order), is_void=is_void)
+    orders = found.orders.union(found.outdated.with_drills)
+    void = {order.sha256 for order in found.outdated.with_drills}
+    for order in orders.with_drills:
+        catalog.add_signed(order, order_signers(found.chain, order), is_void=order.sha256 in void)
+    if orders.compacted_by is not None:
+        _print_compaction(orders, found.trust, is_void=orders.compacted_by.sha256 in void)
     if unread := regions.describe_unread(found.results, found.trust.body.quorum):
         return f"the list may be incomplete, because {unread}"
     if regions.has_several(found.results, found.trust.body.quorum) and found.orders.active:
         return target.run(lambda peers: _describe_undelivered(peers, found))
     return None
+
+
+def _print_compaction(orders: OrderSet, trust: Trust, *, is_void: bool) -> None:
+    console.print_text(
+        f"note: a compaction has replaced earlier drills and {len(orders.compaction.halts)} ended "
+        "halts on the peers; to list them, use --governance",
+        err=True,
+    )
+    if is_void:
+        keys = ("resume", trust.role_keys(Role.RESUME).threshold)
+        console.print_text(
+            f"warning: halts: trust version {trust.version} does not accept the keys of this "
+            "compaction, so new sidecars deny all requests (EG907); sign it again with: "
+            f"{format_command('clear', '--compact', keys=keys)}",
+            err=True,
+        )
 
 
 async def _describe_undelivered(peers: Sequence[Peer], found: PeerOrders) -> str | None:

@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from sidecar.authority.signing.trust_floors import is_readable
+from sidecar.authority.signing.trust_floors import count_readable, is_readable
 from sidecar.cli.fleet_status.clock_check import TOLERANCE_MS
 from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.trust.fleet_view import FleetView
@@ -44,12 +44,14 @@ class Effect:
         denied: The running instances that would deny requests.
         is_serious: Whether a person should confirm it.
         clears: IDs of halts that need a new clear.
+        needs_compaction: Whether the compaction has to be signed again.
     """
 
     text: str
     denied: Sequence[str] = ()
     is_serious: bool = True
     clears: Sequence[str] = ()
+    needs_compaction: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -354,7 +356,16 @@ def _orders(change: Change, view: FleetView) -> Iterator[Effect]:
     known = unreadable_orders(view.orders, change.current, now)
     lost = [one for one in unreadable_orders(view.orders, after, now) if one not in known]
     void = [one for one in lost if halt.is_void(one, after)]
-    ids = {one.body.clears or one.body.halt_id for one in void}
+    compaction = view.orders.compacted_by
+    ids = {one.body.clears or one.body.halt_id for one in void if one != compaction}
+    if compaction in void:
+        yield Effect(
+            "the keys of the compaction of ended halts are revoked, so new sidecars would deny all "
+            "requests (EG907); sign it again with resume keys that stay valid, which also replaces "
+            "all clears",
+            needs_compaction=True,
+        )
+        ids -= view.orders.cleared
     if cleared := sorted(ids & view.orders.cleared):
         yield Effect(
             "halts that were cleared would stop new sidecars again, because the keys of their "
@@ -369,14 +380,14 @@ def _orders(change: Change, view: FleetView) -> Iterator[Effect]:
             clears=active,
         )
     if retired := [one for one in lost if one not in void]:
-        sealed = (envelope.parse(one.raw, halt.MAX_BYTES) for one in retired)
+        sealed = (halt.parse_envelope(one.raw) for one in retired)
         keys = change.name(sorted({key for one in sealed for key, _ in one.signatures}))
         yield Effect(
             f"{len(retired)} halts or clears lack signatures under version {after.version}, so "
             "sidecars that start with it would deny all requests (EG907); revoke the keys that "
             f"signed them ({keys}), and clear those halts again with other keys"
         )
-    readable = sum(is_readable(one, after, now) for one in view.orders.orders)
+    readable = count_readable(view.orders.orders, after, now)
     if readable < after.body.floors.halt:
         yield Effect(
             f"version {after.version} requires {after.body.floors.halt} halts and clears, but can "

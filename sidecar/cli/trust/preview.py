@@ -50,8 +50,8 @@ class Preview:
         for effect in self.effects:
             label = "warning" if effect.is_serious else "note"
             console.print_text(f"{label}: {effect.text}", err=True)
-            for halt_id in effect.clears:
-                command = format_command("clear", halt_id, "--reason", "new keys", keys=resume)
+            for what in (*effect.clears, *(["--compact"] if effect.needs_compaction else [])):
+                command = format_command("clear", what, "--reason", "new keys", keys=resume)
                 console.print_text(f"  {command}", err=True)
         console.print_text(f"fleet: {self._summary()}", err=True)
         if self.is_serious:

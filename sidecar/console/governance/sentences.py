@@ -82,6 +82,8 @@ def log_record(entry: StateChangeRecord) -> str:
     """Return what a record of the governance log is about."""
     detail = entry.detail
     number, what = detail.get("number"), detail.get("what")
+    if entry.type == "clear" and not detail.get("clears"):
+        return "Compaction of ended halts"
     return {
         "trust": f"Trust document {number}",
         "epoch": f"Epoch {number}",

@@ -9,7 +9,7 @@ Rules:
 * A hostile peer may serve any number of forged orders. Only some of them are checked at once; the
   next round continues where this one stopped.
 * Orders of revoked keys stay on the peers. They are dropped without a fault if they are drills, or
-  if a valid clear in the same reply has settled them, as in `OrderSet.without_void`.
+  if a valid clear in the same reply has settled them (`OrderSet.settles`).
 * A beat that names another trust document is not counted. If it names a newer version, peers are
   withholding a rotation (EG607). If it names an older one, the peer lags behind (EG802). If it
   names the same version with another digest, two documents were signed (EG803).
@@ -25,7 +25,7 @@ from sidecar.core.lease import lease
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects import beat, halt, short_beat
 from sidecar.core.objects.beat import Beat
-from sidecar.core.objects.halt import Order
+from sidecar.core.objects.halt import NO_HALTS, Order
 from sidecar.core.objects.short_beat import Frame
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
@@ -35,7 +35,7 @@ FORGERIES_MAX = 16  # invalid orders checked in one reply; the next round checks
 BEATS_MAX = 64  # cached beats, and cached short beats
 FRAMES_MAX = 32  # frames of short beats: a few for each authority
 SETS_MAX = 8  # cached lists of orders; each peer may serve them in an order of its own
-KNOWN_ORDERS_MAX = 8192  # cached orders: more than one reply can hold
+KNOWN_ORDERS_MAX = 20_000  # cached orders: more than one reply can hold
 
 K = TypeVar("K")
 T = TypeVar("T")
@@ -62,10 +62,10 @@ class VerifiedReply:
 
 @dataclass(frozen=True, slots=True)
 class _VoidOrder:
-    """An order that names a revoked key, with the halt that it is about; None for a drill."""
+    """An order that names a revoked key, and why it is invalid."""
 
     reason: Reason
-    unverified_halt_id: str | None
+    unverified: Order
 
 
 class ReplyVerifier:
@@ -160,12 +160,9 @@ class ReplyVerifier:
                 return orders
         found = tuple(self._verify_orders(raws, now, faults))
         orders = tuple(order for order in found if isinstance(order, Order))
-        settled = {None, *(order.body.clears for order in orders)}
-        unsettled = [
-            order.reason
-            for order in found
-            if isinstance(order, _VoidOrder) and order.unverified_halt_id not in settled
-        ]
+        void = [order for order in found if isinstance(order, _VoidOrder)]
+        valid = NO_HALTS.union(orders if void else ())
+        unsettled = [order.reason for order in void if not valid.settles(order.unverified)]
         faults.update(unsettled)
         if len(found) == len(raws) and not unsettled:  # otherwise each reply must report its faults
             self._order_sets = [(raws, orders), *self._order_sets[: SETS_MAX - 1]]
@@ -250,12 +247,10 @@ class ReplyVerifier:
         except ProtocolError as error:
             if error.reason not in (Reason.KEY_REVOKED, Reason.THRESHOLD_NOT_MET):
                 raise
-            signatures = envelope.parse(raw, halt.MAX_BYTES).signatures
+            signatures = halt.parse_envelope(raw).signatures
             if self._trust.revoked.isdisjoint(key for key, _ in signatures):
                 raise
-            unverified = halt.parse_unverified(raw).body
-            about = unverified.clears or unverified.halt_id
-            return _VoidOrder(error.reason, None if unverified.scope.kind == "drill" else about)
+            return _VoidOrder(error.reason, halt.parse_unverified(raw))
 
     def _check_key_expiry(self, verified: Beat, now: WallMs) -> Reason | None:
         # Checked for each reply, because the key may expire while its beat is cached.

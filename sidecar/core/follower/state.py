@@ -8,7 +8,7 @@ Rules:
   is set back, even after a restart.
 * Two objects with one number and different content are a conflict, in whichever order they arrive.
   Both are kept, and the gate is held until a clear names their evidence ID.
-* Orders are never removed. A halt holds the gate until it is cleared.
+* A halt holds the gate until it is cleared. Only a compaction removes it (`objects/halt.py`).
 * Stored orders are not verified again. They were verified when they were accepted, the file has a
   digest, and a halt must not end because the key that signed it has expired.
 * A newer trust document removes the marks of keys that lost their role. If it replaces epoch keys,
@@ -93,6 +93,7 @@ class FollowerState:
         self.generation = 0 if stored is None else stored.generation
         self.halts = NO_HALTS
         self._latest_orders: Sequence[Order] = ()
+        self._compared: tuple[object, bool] = (None, False)  # the last call of `knows_orders_of`
         self._applied: object = None  # what `apply_holds` was given last, and its results
         self.routes = NO_ROUTES
         self.dirty = False
@@ -226,7 +227,7 @@ class FollowerState:
         if orders is self._latest_orders:
             return False  # the verifier returns the same tuple for the same bytes
         halts, self._latest_orders = self.halts.union(orders), orders
-        if halts.seq == self.halts.seq:
+        if halts is self.halts:
             return False
         self.halts = halts
         self._valid_orders = halts.without_void(self._trust)
@@ -235,7 +236,7 @@ class FollowerState:
 
     def holds(self, *passing: Hold) -> tuple[Hold, ...]:
         """Return all holds: those of halts, of conflicts that are not cleared, and `passing`."""
-        cleared = self._cleared_evidence()
+        cleared = self.halts.cleared_evidence
         halts = (
             Hold(reason, HoldKind.STICKY, order.body.halt_id)
             for order in self.halts.active
@@ -269,10 +270,14 @@ class FollowerState:
         # Authorities stop naming an order when its key was revoked and a clear has settled it. So a
         # beat may name all known orders, or only those that are still valid.
         named, known, valid = beat.body.halts, self.halts, self._valid_orders
+        says_stop = beat.body.state == "halt" and not known.stops_everything
         if named.seq < valid.seq:
-            return ()  # the beat is older than the orders known here
+            # Usually the beat is older than a clear. But its authority may also have lost orders,
+            # and then name fewer although one of them is a new halt.
+            is_unknown_halt = says_stop and not self.knows_orders_of(beat)
+            return (Hold(Reason.HALT_GLOBAL, HoldKind.PASSING),) if is_unknown_halt else ()
         holds = []
-        if beat.body.state == "halt" and not known.stops_everything:
+        if says_stop:
             holds.append(Hold(Reason.HALT_GLOBAL, HoldKind.PASSING))
         # The same number with another digest: two authorities each know an order that the other
         # lacks. That is no conflict; the missing order is awaited.
@@ -280,11 +285,17 @@ class FollowerState:
             holds.append(Hold(Reason.HALT_WITHHELD, HoldKind.PASSING))
         return tuple(holds)
 
-    def _cleared_evidence(self) -> frozenset[str]:
-        # The signer of a halt chooses its ID, which may equal the ID of some evidence. A clear of
-        # that halt must not clear the evidence as well.
-        halts = (order for order in self.halts.orders if order.body.action == "halt")
-        return self.halts.cleared - {order.body.halt_id for order in halts}
+    def knows_orders_of(self, beat: Beat) -> bool:
+        """Return whether it is certain that all orders which a beat names are known here."""
+        named, known, valid = beat.body.halts, self.halts, self._valid_orders
+        asked = (named, known.sha256, valid.sha256)
+        if asked != self._compared[0]:
+            self._compared = (asked, valid.contains(named) or known.contains(named))
+        return self._compared[1]
+
+    def count_unnamed(self, beat: Beat) -> int:
+        """Return how many more orders are known here than a beat names."""
+        return max(0, self._valid_orders.seq - beat.body.halts.seq)
 
     def check_equivocation(self, beat: Beat, raw: bytes) -> events.Conflict | None:
         """Remember a verified beat, and return a conflict if a different one has its number."""
@@ -315,14 +326,14 @@ class FollowerState:
     @property
     def is_quarantined(self) -> bool:
         """Whether a conflict has not been cleared yet."""
-        cleared = self._cleared_evidence() if self._latches else ()
+        cleared = self.halts.cleared_evidence if self._latches else ()
         return any(latch.evidence not in cleared for latch in self._latches)
 
     def name_evidence(self, status: events.LocalStatus) -> events.LocalStatus:
         """Return the status for a report, with the IDs that clears have to name."""
         if not self._latches:
             return status
-        cleared = self._cleared_evidence()
+        cleared = self.halts.cleared_evidence
         named = to_counters(latch for latch in self._latches if latch.evidence not in cleared)
         return replace(status, counters={**status.counters, **named})
 
@@ -330,7 +341,7 @@ class FollowerState:
         """Hold the gate until a clear names the conflict; return False if it is held already."""
         if any(latch.evidence == conflict.evidence for latch in self._latches):
             return False
-        cleared = self._cleared_evidence()
+        cleared = self.halts.cleared_evidence
         if sum(latch.evidence not in cleared for latch in self._latches) >= LATCHES_MAX:
             return False
         latch = Latch(

@@ -10,8 +10,7 @@ from enum import Enum
 from sidecar.core.follower.events import PeerFailed, PeerReplied, ReadPeer
 from sidecar.core.issuer.events import PeerWrote, WriteCommand, WritePeer
 from sidecar.core.lease.quorum import PeerId
-
-READ_MAX_BYTES = 4 * 1024 * 1024  # of a reply: all orders, or the objects that new epochs name
+from sidecar.core.objects.halt import REPLY_MAX_BYTES
 
 
 class Phase(Enum):
@@ -65,7 +64,7 @@ class BeatProgress:
         """Begin a step that runs `writes` on each peer and then reads keys; return its commands."""
         self.enter(phase, peers)
         return [
-            ReadPeer(peer, self.number, strings, hashes, READ_MAX_BYTES, (), writes)
+            ReadPeer(peer, self.number, strings, hashes, REPLY_MAX_BYTES, (), writes)
             for peer in peers
         ]
 

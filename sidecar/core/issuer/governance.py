@@ -3,7 +3,7 @@
     trust     a trust document that came into force
     epoch     an epoch that beats name
     halt      a halt, when it was first seen
-    clear     an order that ends a halt
+    clear     an order that ends a halt, or a compaction, whose `clears` is null
     conflict  several signed objects with one number
 
 Rules:
@@ -183,7 +183,7 @@ class GovernanceTracker:
 
     def _forget_removed(self, state: IssuerState) -> None:
         # Otherwise the memory would grow with each drill and each epoch.
-        held = {f"{order.body.action} {order.sha256}" for order in state.halts.orders}
+        held = {f"{order.body.action} {order.sha256}" for order in state.seen_orders}
         if state.epoch is not None:
             held.add(f"epoch {state.epoch.sha256}")
         removed, self._held = self._held - held, held
@@ -214,11 +214,11 @@ class GovernanceTracker:
     def _orders(self, state: IssuerState) -> Iterator[Entry]:
         new_orders = [
             order
-            for order in state.halts.orders
+            for order in state.seen_orders
             if f"{order.body.action} {order.sha256}" not in self._recorded
         ]
         for order in sorted(new_orders, key=lambda order: (order.body.seq, order.sha256)):
-            by = _signers(order.raw, halt.MAX_BYTES, state)
+            by = _signers(order.raw, halt.COMPACTION_MAX_BYTES, state)
             yield Entry(order.body.action, {**_about(order), "by": by})
 
     def _conflicts(self, conflicts: Iterable[Conflict | None]) -> Iterator[Entry]:

@@ -12,7 +12,7 @@ Rules:
   younger than each nonce that it covers, and includes all that was written before its date. If the
   process is stopped in between, no lease becomes longer.
 * A beat names every order that any peer or the stored state holds. Peers that lack some get them
-  before the beat.
+  before the beat. Orders that are no longer needed are deleted there (`order_cleanup.py`).
 * Number, epoch, orders and trust document are stored before a beat that names them is signed.
 * If a governance log is kept, a beat names only what is durable there under a signed checkpoint.
   Peers get orders earlier, so the log delays no halt.
@@ -45,6 +45,7 @@ from sidecar.core.issuer.fleet import KEEP_MIN_MS, KEEP_TTLS, Fleet, FleetTree, 
 from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.next_key import KeyChange
 from sidecar.core.issuer.next_trust import TrustSearch
+from sidecar.core.issuer.order_cleanup import OrderCleanup
 from sidecar.core.issuer.peer_view import PeerView, PeerViewReader, repair_commands
 from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.issuer.report_proofs import ReportProofs
@@ -97,6 +98,7 @@ class Issuer:
         self._proofs = ReportProofs(trust.domain, config.key_id)
         self.reports = FleetReader.for_beats(trust.domain, self.fleet, config.interval_ms)
         self._progress = BeatProgress()
+        self._order_cleanup = OrderCleanup(trust.domain)
         self._views: dict[PeerId, PeerView] = {}
         self._trust_repairs: dict[PeerId, tuple[WriteCommand, ...]] = {}
         self._overdue = False
@@ -160,7 +162,10 @@ class Issuer:
         self._read_reports(now)
 
     def _read_reports(self, now: Now) -> None:
-        stale = self._proofs.cleanup_commands(self.fleet.take_unlisted())
+        stale = (
+            *self._proofs.cleanup_commands(self.fleet.take_unlisted()),
+            *self._order_cleanup.commands(self._views.values(), self.state.halts, now.boot),
+        )
         may_write = not self.election.is_waiting  # the proofs are those of the signer
         # Peers that didn't reply last time are left out; the next step waits for them anyway.
         peers, writes = self._answering or self._config.peers, stale if may_write else ()
@@ -225,7 +230,7 @@ class Issuer:
                 self._tracker.observe_own_beat(own.body.gov_log, own.seq)
         orders = [order for view in self._views.values() for order in view.orders]
         if self.state.add_orders(orders):
-            self._set_condition(Condition.HALTS_CHANGED, f"{self.state.halts.seq} orders")
+            self._set_condition(Condition.HALTS_CHANGED, f"{len(self.state.halts.orders)} orders")
         self._epoch_search.begin(frozenset(view.head_sha256 for view in self._views.values()))
         self._fetch_epochs(now)
 

@@ -116,8 +116,7 @@ class TrustSearch:
                         self.trust.with_former_keys_of(earlier, until),
                     )
                     self._state.add_earlier_trust(earlier, later, self.trust)
-                    if not self._lacks_earlier:
-                        self._checked = None  # so the next beat gives the documents to all peers
+                    self._checked = None  # so that peers which lack the documents get them
                     return True
         return False
 

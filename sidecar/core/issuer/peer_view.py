@@ -10,6 +10,7 @@ Rules:
 
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar.core import canonical
@@ -25,7 +26,7 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.reason import ProtocolError
 
-CACHE_MAX = 8192  # cached orders: more than one reply can hold
+CACHE_MAX = 20_000  # cached orders: more than one reply can hold
 FORGERIES_MAX = 16  # invalid orders checked in one reply; the next beat checks the others
 
 _SHA256 = re.compile(rb"[0-9a-f]{64}")
@@ -39,11 +40,13 @@ class PeerView:
         head: Value of the key `head`, which should be the digest of the newest epoch, or None.
         own: The latest beat of this authority there, or None.
         orders: The valid orders.
+        unverified: Other values that have the form of an order, such as those of revoked keys.
     """
 
     head: bytes | None
     own: Beat | None
     orders: tuple[Order, ...]
+    unverified: tuple[Order, ...] = ()
 
     @property
     def head_sha256(self) -> str | None:
@@ -66,7 +69,8 @@ class PeerViewReader:
         self._trust = trust
         self._key_id = key_id
         self._public = public
-        self._orders: dict[str, Order | None] = {}  # by the digest of the envelope
+        # By the digest of the envelope: the order, if it has that form, and whether it is valid.
+        self._orders: dict[str, tuple[Order | None, bool]] = {}
 
     @property
     def strings(self) -> tuple[str, ...]:
@@ -87,10 +91,12 @@ class PeerViewReader:
             now: Wall clock.
         """
         heads, beats = (values.get(key, ()) for key in self.strings)
+        found = list(self._read_orders(values.get(self.hashes[0], ()), now))
         return PeerView(
             head=heads[0] if heads else None,
             own=self._own(beats[0]) if beats else None,
-            orders=tuple(self._read_orders(values.get(self.hashes[0], ()), now)),
+            orders=tuple(order for order, is_valid in found if is_valid),
+            unverified=tuple(order for order, is_valid in found if not is_valid),
         )
 
     def _own(self, raw: bytes) -> Beat | None:
@@ -99,7 +105,7 @@ class PeerViewReader:
         except ProtocolError:
             return None  # the next beat replaces it
 
-    def _read_orders(self, raws: Iterable[bytes], now: WallMs) -> Iterator[Order]:
+    def _read_orders(self, raws: Iterable[bytes], now: WallMs) -> Iterator[tuple[Order, bool]]:
         failed = 0
         for raw in raws:
             key = canonical.digest(raw)
@@ -107,18 +113,19 @@ class PeerViewReader:
                 if failed == FORGERIES_MAX:
                     continue  # a hostile peer must not delay the beat
                 self._orders[key] = self._open(raw, now)
-                failed += self._orders[key] is None
-            order = self._orders[key]
+                failed += not self._orders[key][1]
+            order, is_valid = self._orders[key]
             if order is not None:
-                yield order
+                yield order, is_valid
         while len(self._orders) > CACHE_MAX:
             del self._orders[next(iter(self._orders))]
 
-    def _open(self, raw: bytes, now: WallMs) -> Order | None:
-        try:
-            return halt.open_order(raw, self._trust, now)
-        except ProtocolError:
-            return None
+    def _open(self, raw: bytes, now: WallMs) -> tuple[Order | None, bool]:
+        with suppress(ProtocolError):
+            return halt.open_order(raw, self._trust, now), True
+        with suppress(ProtocolError):
+            return halt.parse_unverified(raw), False
+        return None, False
 
 
 def repair_commands(

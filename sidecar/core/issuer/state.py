@@ -160,6 +160,8 @@ class IssuerState:
         documents: Version -> envelope of the trust documents up to the newest.
         linked_from: The lowest version from which these are known to lead to the newest.
         halts: All known orders.
+        replaced: The orders that the latest compaction has removed from these or from a peer. They
+            are kept in memory, because the governance log may not have them yet.
         used: The highest number that may have been used. The next beat has a higher one.
         generation: Number of the state returned last by `encode`.
         dirty: Whether something has to be stored before a beat names it.
@@ -174,6 +176,7 @@ class IssuerState:
         self.used = self._reserved
         self.generation = 0 if stored is None else stored.generation
         self.halts = NO_HALTS
+        self.replaced: tuple[Order, ...] = ()
         self.mark = None if stored is None else stored.epoch
         self.epoch = None if self.mark is None else _open_mark(self.mark)
         if stored is not None:
@@ -234,12 +237,21 @@ class IssuerState:
             self.mark, self.epoch, self.dirty = mark, None, True
 
     def add_orders(self, orders: list[Order]) -> bool:
-        """Add orders, and return whether any was new."""
+        """Add orders, and return whether those that beats name have changed."""
         halts = self.halts.union(orders).without_void(self._under)
         changed = halts.sha256 != self.halts.sha256
+        if halts.compacted_by != self.halts.compacted_by:
+            kept = {order.sha256 for order in halts.with_drills}
+            seen = {order.sha256: order for order in (*self.halts.with_drills, *orders)}
+            self.replaced = tuple(order for key, order in seen.items() if key not in kept)
         self.halts = halts
         self.dirty = self.dirty or changed
         return changed
+
+    @property
+    def seen_orders(self) -> tuple[Order, ...]:
+        """The orders to keep as evidence."""
+        return (*self.replaced, *self.halts.with_drills)
 
     def adopt_epoch(self, new_epoch: Epoch, raw: bytes) -> None:
         """Make an epoch the current one; it must follow the previous one."""

@@ -2,35 +2,53 @@
 
 Rules:
 
-* Orders are never deleted. A clear is a second order that names the halt which it ends. All readers
-  of the same orders therefore get the same result, whatever the order of arrival.
+* A clear is a second order that names the halt which it ends. All readers of the same orders
+  therefore get the same result, whatever the order of arrival.
+* A compaction is one clear for all halts that have ended (`compaction.py`). It replaces these
+  halts, their clears and the compaction before it. It names each halt by its ID and never by a
+  date, so it cannot end a halt that its signers have not seen.
 * A halt needs one signature of role halt, or the threshold of role epoch or root. A clear needs the
   threshold of role resume.
-* The set of orders has a number (how many orders it contains) and a digest (over the sorted digests
-  of the orders). Each beat contains both, so a peer that hides an order must also hide every fresh
+* The set of orders has a number, which each new order raises, and a digest over the sorted digests
+  of the orders. Each beat contains both, so a peer that hides an order must also hide every fresh
   beat.
 * A halt stays in force when leases and epochs end and when processes restart. Only a clear ends it.
 * A halt of kind `drill` never affects traffic. `core/decision/partial_halts.py` applies the other
-  kinds.
+  kinds. Only the newest drills are kept, and number and digest leave them out. Versions before
+  0.4.0 count drills, so this holds only for drills that they cannot read, which are marked as
+  `transient`, and in a set that they cannot read, which has a compaction.
 """
 
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property, lru_cache
+from itertools import combinations
 from typing import Annotated, Literal
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Id16, Name, Strict, Text
+from sidecar.core.envelope import Envelope
 from sidecar.core.instant import WallMs
-from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
 
 PAYLOAD_TYPE = "application/vnd.epochgate.halt.v1+json"
 TYPE = "urn:epochgate:halt:v1"
 MAX_BYTES = 4 * 1024  # bytes
-ORDERS_MAX = 256  # orders that a domain should have at most; size limits are based on this number
+COMPACTION_MAX_BYTES = 64 * 1024  # bytes; enough for the longest lists of IDs
+ORDERS_MAX = 512  # on a peer; commands warn from half of it, and `clear` compacts at this number
+DRILLS_REFUSED_AT = 2048  # orders on a peer; half of what versions before 0.4.0 can read
+# Of a reply with all orders. It is far above `ORDERS_MAX` orders, so that a halt always has room.
+REPLY_MAX_BYTES = 16 * 1024 * 1024
+DRILLS_KEPT = 16
+RECENT_ORDERS = 8  # among which `OrderSet.contains` looks for those that another set lacks
+
+ENDED_HALTS_MAX = 1152  # in a compaction: 22 years of weekly halts
+ENDED_QUARANTINES_MAX = 512
+BASE_MAX = 2**40
 
 HALT_ROLES = (Role.HALT, Role.EPOCH, Role.ROOT)
 CLEAR_ROLES = (Role.RESUME,)
@@ -47,8 +65,28 @@ class Scope(Strict, frozen=True):
         return f"{self.kind}:{self.value}" if self.value else self.kind
 
 
+class Compaction(Strict, frozen=True):
+    """What a compaction replaces.
+
+    Attributes:
+        trust_version: The trust document in force when it was signed. A compaction under a later
+            one replaces it, whatever a thief of resume keys has put into the other fields.
+        base: The number of the set of orders before, from which the numbers continue.
+        halts: IDs of ended halts, the oldest first.
+        quarantines: The other IDs that clears have named, the oldest first.
+    """
+
+    trust_version: Count
+    base: Annotated[int, msgspec.Meta(ge=0, le=BASE_MAX)]
+    halts: Annotated[tuple[Id16, ...], msgspec.Meta(max_length=ENDED_HALTS_MAX)]
+    quarantines: Annotated[tuple[Id16, ...], msgspec.Meta(max_length=ENDED_QUARANTINES_MAX)]
+
+
 class OrderBody(Strict, frozen=True):
-    """The signed fields of an order. `issued_at` is in milliseconds since 1970."""
+    """The signed fields of an order. `issued_at` is in milliseconds since 1970.
+
+    A clear has either `clears` or `compaction`. Only a drill can be `transient`.
+    """
 
     type: str = msgspec.field(name="_type")
     domain: Name
@@ -62,6 +100,13 @@ class OrderBody(Strict, frozen=True):
     reason: Text
     issued_at: Count
     requested_by: Text
+    transient: Literal[True] | UnsetType = UNSET
+    compaction: Compaction | UnsetType = UNSET
+
+    @property
+    def is_drill(self) -> bool:
+        """Whether the order is a test that stops nothing."""
+        return self.action == "halt" and self.scope.kind == "drill"
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,10 +133,10 @@ def open_order(raw: bytes, trust: Trust, now: WallMs) -> Order:
     Raises:
         ProtocolError: the bytes are no valid order.
     """
-    signed = envelope.parse(raw, MAX_BYTES)
+    signed = parse_envelope(raw)
     if signed.payload_type != PAYLOAD_TYPE:
         raise ProtocolError(Reason.TYPE_CONFUSION, f"payload type is {signed.payload_type[:64]!r}")
-    body = canonical.load(signed.unverified_payload, OrderBody, MAX_BYTES)
+    body = _parse_body(signed)
     roles = HALT_ROLES if body.action == "halt" else CLEAR_ROLES
     # A key must have been valid when it signed, not now. Otherwise a new sidecar could not verify a
     # halt whose key has expired since. A revoked key does not count in any case.
@@ -100,9 +145,31 @@ def open_order(raw: bytes, trust: Trust, now: WallMs) -> Order:
     assert verified.body == signed.unverified_payload, "so the body need not be parsed again"
     if body.type != TYPE or body.domain != trust.domain:
         raise ProtocolError(Reason.TYPE_CONFUSION, "no halt or clear for this domain")
-    if (body.action == "clear") != (body.clears is not None):
+    names = [body.clears is not None, body.compaction is not UNSET]
+    if names.count(True) != (1 if body.action == "clear" else 0):
         raise ProtocolError(Reason.TYPE_CONFUSION, "only a clear can and must name what it clears")
+    if body.transient is not UNSET and not body.is_drill:
+        raise ProtocolError(Reason.TYPE_CONFUSION, "only a drill can be transient")
+    if body.compaction is not UNSET and body.compaction.trust_version > trust.version:
+        detail = f"the compaction needs trust version {body.compaction.trust_version}"
+        raise ProtocolError(Reason.TRUST_WITHHELD, detail)
     return Order(verified.sha256, body, raw)
+
+
+def parse_envelope(raw: bytes) -> Envelope:
+    """Return the envelope of an order without verifying it.
+
+    Raises:
+        ProtocolError: the bytes are no envelope, or too long for an order.
+    """
+    return envelope.parse(raw, COMPACTION_MAX_BYTES)
+
+
+def _parse_body(signed: Envelope) -> OrderBody:
+    payload = signed.unverified_payload
+    # In canonical JSON, this text can only be the name of a field.
+    max_bytes = COMPACTION_MAX_BYTES if b',"compaction":{' in payload else MAX_BYTES
+    return canonical.load(payload, OrderBody, max_bytes)
 
 
 def parse_unverified(raw: bytes) -> Order:
@@ -111,9 +178,8 @@ def parse_unverified(raw: bytes) -> Order:
     Raises:
         ProtocolError: the bytes are no order.
     """
-    signed = envelope.parse(raw, MAX_BYTES)
-    body = canonical.load(signed.unverified_payload, OrderBody, MAX_BYTES)
-    return Order(canonical.digest(signed.unverified_payload), body, raw)
+    signed = parse_envelope(raw)
+    return Order(canonical.digest(signed.unverified_payload), _parse_body(signed), raw)
 
 
 def is_void(order: Order, trust: Trust) -> bool:
@@ -130,31 +196,60 @@ def is_void(order: Order, trust: Trust) -> bool:
     return False
 
 
-@lru_cache(maxsize=ORDERS_MAX)  # all orders are checked again whenever one is added
+@lru_cache(maxsize=2 * ORDERS_MAX)  # all orders are checked again whenever one is added
 def _signers(raw: bytes) -> tuple[str, ...]:
-    return tuple(key for key, _ in envelope.parse(raw, MAX_BYTES).signatures)
+    return tuple(key for key, _ in parse_envelope(raw).signatures)
 
 
 @dataclass(frozen=True)  # no slots, because of the cached properties
 class OrderSet:
-    """A set of orders, to which orders can only be added.
+    """A set of orders. An order leaves it only if a compaction or newer drills replace it.
 
     Attributes:
-        orders: The orders, sorted by digest.
+        orders: The orders that beats name, sorted by digest; at most one is a compaction.
+        drills: The newest of the other drills, the oldest first.
     """
 
     orders: tuple[Order, ...] = ()
+    drills: tuple[Order, ...] = ()
+
+    @property
+    def with_drills(self) -> tuple[Order, ...]:
+        """All orders, also those that beats do not name."""
+        return (*self.orders, *self.drills)
+
+    @cached_property
+    def compacted_by(self) -> Order | None:
+        """The order that is a compaction, or None."""
+        return next((one for one in self.orders if one.body.compaction is not UNSET), None)
+
+    @property
+    def compaction(self) -> Compaction:
+        """The content of the compaction; empty if there is none."""
+        found = UNSET if self.compacted_by is None else self.compacted_by.body.compaction
+        return NO_COMPACTION if found is UNSET else found
 
     @property
     def seq(self) -> int:
-        """Number of orders. Each beat contains it."""
-        return len(self.orders)
+        """Number of the set, which each new order raises. Each beat contains it."""
+        return self.compaction.base + len(self.orders)
 
     @cached_property
     def sha256(self) -> str:
         """Digest over the sorted digests of the orders, hex."""
-        digests = tuple(order.sha256 for order in self.orders)
-        return canonical.digest(canonical.encode(digests))
+        return _digest(order.sha256 for order in self.orders)
+
+    def contains(self, named: Mark) -> bool:
+        """Return whether number and digest are those of this set without some recent orders.
+
+        A digest shows no more, so False means only that the other set may have unknown orders.
+        """
+        by_date = sorted(self.orders, key=_date)
+        recent, lacking = [one.sha256 for one in by_date[-RECENT_ORDERS:]], self.seq - named.seq
+        return lacking >= 0 and any(
+            _digest(one.sha256 for one in self.orders if one.sha256 not in left_out) == named.sha256
+            for left_out in combinations(recent, lacking)
+        )
 
     @cached_property
     def active(self) -> tuple[Order, ...]:
@@ -176,7 +271,38 @@ class OrderSet:
     @cached_property
     def cleared(self) -> frozenset[str]:
         """IDs that clears name: those of halts, or of the evidence that caused a quarantine."""
-        return frozenset(order.body.clears for order in self.orders if order.body.clears)
+        return self._replaced_ids | {one.body.clears for one in self.orders if one.body.clears}
+
+    @cached_property
+    def cleared_evidence(self) -> frozenset[str]:
+        """IDs that clears name, without those of halts."""
+        # The signer of a halt chooses its ID, which may equal the ID of some evidence. A clear of
+        # that halt must not clear the evidence as well.
+        halts = (order.body.halt_id for order in self.orders if order.body.action == "halt")
+        return self.cleared.difference(halts, self.compaction.halts)
+
+    @cached_property
+    def _replaced_ids(self) -> frozenset[str]:
+        return frozenset((*self.compaction.halts, *self.compaction.quarantines))
+
+    def is_replaced(self, order: Order) -> bool:
+        """Return whether the compaction of this set stands for an order, valid or not."""
+        if self.compacted_by is None or order.body.is_drill:
+            return False
+        if order.body.compaction is not UNSET:
+            return _rank(order) < _rank(self.compacted_by)
+        return _halt_id(order) in self._replaced_ids
+
+    def settles(self, void: Order) -> bool:
+        """Return whether an order of a revoked key no longer matters beside these valid ones."""
+        if void.body.compaction is not UNSET:
+            return self.is_replaced(void)
+        return void.body.scope.kind == "drill" or _halt_id(void) in self.cleared
+
+    def is_transient(self, order: Order) -> bool:
+        """Return whether an order is a drill that beats do not name."""
+        body = order.body
+        return body.is_drill and (body.transient is not UNSET or self.compacted_by is not None)
 
     def without_void(self, trust: Trust) -> "OrderSet":
         """Return the set without the void orders that no longer matter.
@@ -184,35 +310,54 @@ class OrderSet:
         These are void drills, and void orders about a halt that a valid clear has ended. Any other
         void halt stays in the set, because its author may have had a good reason for it. New
         sidecars cannot verify it and wait until it is cleared. After the clear it is removed,
-        because they would otherwise wait without limit.
+        because they would otherwise wait without limit. Likewise, a void compaction stays until a
+        valid one replaces it.
         """
         if not trust.revoked:
             return self
-        voided = frozenset(order.sha256 for order in self.orders if is_void(order, trust))
+        voided = frozenset(order.sha256 for order in self.with_drills if is_void(order, trust))
         if not voided:
             return self
-        settled = {order.body.clears for order in self.orders if order.sha256 not in voided}
+        valid = OrderSet(tuple(order for order in self.orders if order.sha256 not in voided))
         return OrderSet(
-            tuple(
-                order
-                for order in self.orders
-                if order.sha256 not in voided
-                or not (order.body.scope.kind == "drill" or _halt_id(order) in settled)
-            )
+            tuple(one for one in self.orders if one.sha256 not in voided or not valid.settles(one)),
+            tuple(drill for drill in self.drills if drill.sha256 not in voided),
         )
 
     def union(self, more: Iterable[Order]) -> "OrderSet":
-        """Return the set with more orders added.
+        """Return the set with more orders added; the same set if they change nothing.
 
         Orders beyond `ORDERS_MAX` are accepted, too: only holders of halt keys can create them, and
         a dropped order might be the one that matters.
         """
-        merged = {order.sha256: order for order in self.orders}
+        merged = {order.sha256: order for order in self.with_drills}
         for order in more:
             merged.setdefault(order.sha256, order)
-        if len(merged) == len(self.orders):
+        if len(merged) == len(self.orders) + len(self.drills):
             return self
-        return OrderSet(tuple(merged[key] for key in sorted(merged)))
+        compactions = [one for one in merged.values() if one.body.compaction is not UNSET]
+        newest = OrderSet(tuple(sorted(compactions, key=_rank)[-1:]))
+        kept = [merged[key] for key in sorted(merged) if not newest.is_replaced(merged[key])]
+        result = OrderSet(
+            tuple(order for order in kept if not newest.is_transient(order)),
+            tuple(sorted(filter(newest.is_transient, kept), key=_date)[-DRILLS_KEPT:]),
+        )
+        return self if result == self else result
+
+
+def _digest(sorted_digests: Iterable[str]) -> str:
+    return canonical.digest(canonical.encode(tuple(sorted_digests)))
+
+
+def _date(order: Order) -> tuple[int, str]:
+    return order.body.seq, order.sha256  # commands use the time of signing as the number
+
+
+def _rank(order: Order) -> tuple[int, int, str]:
+    """Return a sort key; of several compactions, only the highest counts."""
+    content = order.body.compaction
+    assert content is not UNSET, "only compactions are compared"
+    return content.trust_version, content.base, order.sha256
 
 
 def _halt_id(order: Order) -> str:
@@ -221,3 +366,4 @@ def _halt_id(order: Order) -> str:
 
 
 NO_HALTS = OrderSet()
+NO_COMPACTION = Compaction(trust_version=0, base=0, halts=(), quarantines=())

@@ -28,7 +28,7 @@ from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.log import record
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.objects.halt import OrderSet
+from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import Reason
 from sidecar.telemetry.observer import Observer
@@ -61,7 +61,7 @@ class StateChangeWatcher:
         self._observer = observer
         self._last_state = ("starting", Reason.STARTING.code)
         self._last_epoch = self._last_beat = ""
-        self._known_orders: frozenset[str] = frozenset()
+        self._known_orders = NO_HALTS
         self._gate: Gate | None = None  # while `watch` runs
         self._timer: asyncio.TimerHandle | None = None
         self._failure: asyncio.Future[None] | None = None
@@ -84,7 +84,7 @@ class StateChangeWatcher:
             self._recorder.record_state_change("epoch", detail | _epoch_detail(epoch), now)
         if snapshot.policy.audit_policy.beats and snapshot.lease is not None:
             self._record_beat(snapshot.lease.beat, now)
-        if snapshot.orders.seq != len(self._known_orders):
+        if snapshot.orders is not self._known_orders:
             self._record_orders(snapshot.orders, now)
         if state != self._last_state:
             before, self._last_state = self._last_state, state
@@ -106,17 +106,29 @@ class StateChangeWatcher:
 
     def _record_orders(self, orders: OrderSet, now: Now) -> None:
         # A partial halt does not change the state of the gate, but every order must be recorded.
-        for order in orders.orders:
-            if order.sha256 not in self._known_orders:
-                body = order.body
-                scope = {"kind": body.scope.kind, "value": body.scope.value}
-                detail: dict[str, Json] = {
-                    "action": body.action, "id": body.halt_id, "scope": scope,
-                    "clears": body.clears, "sha256": order.sha256, "issued_at": body.issued_at,
-                    "reason": body.reason, "requested_by": body.requested_by,
-                }  # fmt: skip
-                self._recorder.record_state_change("halt", detail, now)
-        self._known_orders = frozenset(order.sha256 for order in orders.orders)
+        before, self._known_orders = self._known_orders, orders
+        known = {order.sha256 for order in before.with_drills}
+        for order in orders.with_drills:
+            if order.sha256 not in known:
+                self._record_order(order, order.body.clears, now)
+        # A sidecar that has missed the clear of a halt learns its end from a compaction.
+        for ended in filter(orders.is_replaced, before.active):
+            assert orders.compacted_by is not None, "only a compaction replaces a halt"
+            self._record_order(orders.compacted_by, ended.body.halt_id, now)
+
+    def _record_order(self, order: Order, clears: str | None, now: Now) -> None:
+        body = order.body
+        detail: dict[str, Json] = {
+            "action": body.action,
+            "id": body.halt_id,
+            "scope": {"kind": body.scope.kind, "value": body.scope.value},
+            "clears": clears,
+            "sha256": order.sha256,
+            "issued_at": body.issued_at,
+            "reason": body.reason,
+            "requested_by": body.requested_by,
+        }
+        self._recorder.record_state_change("halt", detail, now)
 
     def on_notification(self, event: Notification | PeerProblem) -> None:
         """Record an event of the follower if it must be provable later.

@@ -132,7 +132,7 @@ def test_id_of_the_wrong_form_is_refused(fleet: Fleet, halt_id: str) -> None:
 )
 def test_scope_reaches_the_order(fleet: Fleet, scope: str, kind: str, value: str) -> None:
     fleet.json(*stop(fleet, "--scope", scope))
-    (order,) = held(fleet, fleet.servers[0]).orders
+    (order,) = held(fleet, fleet.servers[0]).with_drills
     assert (order.body.scope.kind, order.body.scope.value) == (kind, value)
 
 

@@ -134,3 +134,17 @@ def test_the_trust_file_is_kept_while_only_it_can_verify_an_order(operator):
     assert f"revoke the keys that signed them ({key(Role.HALT, 1)})" in said.stderr
     assert Path("trust.json").read_bytes() == operator.fleet.trust.raw
     operator.run(f"trust revoke {key(Role.HALT, 1)} --reason retired PEERS")
+
+
+def test_a_compaction_that_would_lose_its_keys_is_named_with_the_command_that_helps(operator):
+    resume = "PEERS --key resume-1.key --key resume-2.key"
+    operator.run("halt PEERS --key halt-1.key --reason test")
+    operator.run(f"clear {resume}")
+    operator.run(f"clear --compact {resume}")
+    revoke = f"trust revoke {key(Role.RESUME, 1)} --reason x PEERS"
+    command = operator.run(revoke).stderr.split("  epochgate ")[1].splitlines()[0]
+    assert command.startswith("clear --compact")
+    operator.run(
+        command.replace("RESUME_KEY_1", "resume-3.key").replace("RESUME_KEY_2", "resume-2.key")
+    )
+    assert "warning" not in operator.run(revoke).stderr

@@ -71,19 +71,28 @@ export async function openBeat(raw, chain, atMs) {
 
 /** Verifies a halt or a clear. Former keys count if `trust` is the end of a chain. */
 export async function openOrder(raw, trust, nowMs) {
-  const envelope = parseEnvelope(raw, ownType("halt"), 4096);
-  const body = load(envelope.payload, ORDER, 4096);
+  const envelope = parseEnvelope(raw, ownType("halt"), 65536);
+  const body = load(envelope.payload, ORDER, 65536);
+  if (!body.compaction) load(envelope.payload, ORDER, 4096);
   const roles = body.action === "halt" ? ["halt", "epoch", "root"] : ["resume"];
   const signed = await countSigners(trust, envelope, roles, Math.min(body.issued_at, nowMs), { former: trust.former });
   needFleet(body, trust.body.domain);
-  need((body.action === "clear") === (body.clears !== null), "EG609", "A clear, and only a clear, names a halt.");
+  const names = [body.clears, body.compaction].filter(Boolean).length;
+  need(names === (body.action === "clear" ? 1 : 0), "EG609", "A clear, and only a clear, names a halt.");
+  need(!body.transient || (body.action === "halt" && body.scope.kind === "drill"), "EG609", "Only a drill is transient.");
   return { body, sha256: await digestOf(envelope.payload), ...signed };
+}
+
+/** Returns the number of a set of orders, which continues from that of its compaction. */
+export function countOrders(orders) {
+  const base = orders.find(({ body }) => body?.compaction)?.body.compaction.base ?? 0;
+  return base + new Set(orders.map(({ sha256 }) => sha256)).size;
 }
 
 /** Returns the number and digest of verified orders, as the field `halts` of a beat has them. */
 export async function orderSet(orders) {
   const digests = [...new Set(orders.map(({ sha256 }) => sha256))].sort();
-  return { seq: digests.length, sha256: await digestOf(encodeJson(digests)) };
+  return { seq: countOrders(orders), sha256: await digestOf(encodeJson(digests)) };
 }
 
 /** Verifies a report with the key in it. Anybody can make such a key. */

@@ -81,7 +81,7 @@ def summarize(content: ReportContent, delivery: object, now: Now) -> Summary:
     major = (
         snapshot.state(now), snapshot.holds, status.holds, content.trust,
         epoch.sha256 if epoch else content.known_epoch, snapshot.policy.sha256,
-        snapshot.routes.sha256, content.orders.sha256, content.runtime,
+        snapshot.routes.sha256, content.orders.sha256, content.orders.drills, content.runtime,
     )  # fmt: skip
     no_lease_reason = snapshot.no_lease_reason if snapshot.lease is None else None
     minor = snapshot.unmet, no_lease_reason, content.lifecycle, status.problems, delivery
@@ -153,8 +153,8 @@ def _lease_ms_left(snapshot: Snapshot, now: Now) -> int:
 def _challenges(orders: OrderSet) -> tuple[str, ...]:
     """Return the newest challenges of drills. They prove that this sidecar reads halts."""
     drills = [
-        (order.body.issued_at, order.body.challenge)
-        for order in orders.orders
+        (order.body.seq, order.body.challenge)
+        for order in orders.with_drills
         if order.body.scope.kind == "drill" and order.body.challenge is not None
     ]
     quotable = [(at, text) for at, text in drills if report.is_valid_challenge(text)]

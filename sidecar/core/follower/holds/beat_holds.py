@@ -2,14 +2,39 @@
 
 A hold remains until its demand is met or its beat is too old to give a lease. Otherwise a peer
 could lift the hold by serving an older beat in the next round.
+
+If an authority has lost orders, its beats name fewer than are known here, and their digest can no
+longer be compared. The difference is then remembered. When it shrinks, the authority has got an
+order that has not arrived here.
 """
 
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
 
-from sidecar.core.decision.snapshot import Hold
+from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.follower.state import FollowerState
-from sidecar.core.instant import Now
+from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.objects.beat import Beat
+from sidecar.core.reason import Reason
+
+
+@dataclass(slots=True)
+class _Lag:
+    """How many more orders are known here than the beats of one authority name.
+
+    Attributes:
+        counted_under: Trust document and compaction, which decide what is counted.
+        beat: Number of the newest beat.
+        latest: The difference for that beat.
+        since: When that difference was first seen.
+        lost: A difference that has lasted too long for orders that are merely on their way.
+    """
+
+    counted_under: object
+    beat: int
+    latest: int
+    since: BootNs
+    lost: int = 0
 
 
 class BeatHolds:
@@ -27,6 +52,7 @@ class BeatHolds:
         self._state = state
         self._is_live = is_live
         self._demanding: dict[str, Beat] = {}  # by issuer
+        self._lags: dict[str, _Lag] = {}  # by issuer
         self.current: tuple[Hold, ...] = ()
 
     def add(self, beats: Iterable[Beat], now: Now) -> bool:
@@ -43,6 +69,7 @@ class BeatHolds:
     def keep_issuers(self, issuers: Collection[str]) -> None:
         """Forget the earlier beats of all other issuers."""
         self._demanding = {key: beat for key, beat in self._demanding.items() if key in issuers}
+        self._lags = {key: lag for key, lag in self._lags.items() if key in issuers}
 
     def _find(self, beats: Iterable[Beat], now: Now) -> tuple[Hold, ...]:
         self._demanding = {
@@ -50,12 +77,32 @@ class BeatHolds:
         }
         holds: dict[Hold, None] = {}
         for beat in (*beats, *self._demanding.values()):
-            beat_holds = self._state.holds_from_beat(beat)
+            beat_holds = self._state.holds_from_beat(beat) or self._check_lag(beat, now)
             holds |= dict.fromkeys(beat_holds)
             demanding = self._demanding.get(beat.issuer)
             if beat_holds and (demanding is None or _demand_rank(beat) > _demand_rank(demanding)):
                 self._demanding[beat.issuer] = beat
         return tuple(holds)
+
+    def _check_lag(self, beat: Beat, now: Now) -> tuple[Hold, ...]:
+        count = self._state.count_unnamed(beat)
+        if not count:
+            self._lags.pop(beat.issuer, None)  # it names exactly the known orders
+            return ()
+        under, lag = (beat.body.trust, self._state.halts.compacted_by), self._lags.get(beat.issuer)
+        if lag is None or lag.counted_under != under:
+            lag = self._lags[beat.issuer] = _Lag(under, beat.seq, count, now.boot)
+        if count < lag.lost:
+            if not self._state.knows_orders_of(beat):
+                return (Hold(Reason.HALT_WITHHELD, HoldKind.PASSING),)
+            lag.lost = count
+        if beat.seq > lag.beat:
+            lag.beat = beat.seq
+            if count != lag.latest:
+                lag.latest, lag.since = count, now.boot
+            elif now.boot - lag.since > beat.body.ttl_ms * NS_PER_MS:
+                lag.lost = count
+        return ()
 
 
 def _demand_rank(beat: Beat) -> tuple[int, bool, int]:

@@ -7,8 +7,9 @@ Rules:
 * A number counts only if all those orders were verified, and none appeared twice. A valid order
   may replace anything else without changing the number, and forgeries are verified a few at a time.
 * A peer that refuses to tell the number is not asked for it again on that connection.
-* Whoever can write to a peer can still replace one valid order by another. So a hint, a beat that
-  names other orders, and any round that is not steady read the orders themselves.
+* Whoever can write to a peer can still replace one valid order by another, and an authority may
+  delete a drill just when a halt arrives. So a hint, a beat that names other orders, and any round
+  that is not steady read the orders themselves.
 """
 
 from sidecar.core.follower.events import PeerReplied

@@ -33,12 +33,12 @@ from sidecar.core.follower.state import FollowerState
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.beat import Beat
+from sidecar.core.objects.halt import REPLY_MAX_BYTES
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 
 ORDERS_READ = 0  # in place of a round number: a read of the orders of one peer, outside a round
-READ_MAX_BYTES = 4 * 1024 * 1024  # of one reply; 256 halts and a few beats need less than 3 MiB
 SLOW_GAP_MS = 10_000
 PROOFS_GAP_MS = 3_000
 WHOLE_ROUNDS = 11  # a prime, so that each peer has its turn
@@ -130,7 +130,7 @@ class PeerReads:
         own = reporter.take_keys_to_inspect(peer) if reporter else ()
         read = current.asked[peer] = ev.ReadPeer(
             peer, current.number, (*beats, self._successor),
-            () if counts else self._halts, READ_MAX_BYTES,
+            () if counts else self._halts, REPLY_MAX_BYTES,
             reporter.proof_fields(peer, self._issuers) if reporter and (with_proofs or own) else (),
             reporter.writer.commands(peer) if reporter else (),
             own, self._halts if counts else (),
@@ -235,7 +235,7 @@ class PeerReads:
         if peer in self._order_reads or (peer in current.waiting and peer not in current.deferred):
             return []
         hashes, lengths = ((), self._halts) if self._can_count(peer) else (self._halts, ())
-        read = ev.ReadPeer(peer, ORDERS_READ, (), hashes, READ_MAX_BYTES, lengths=lengths)
+        read = ev.ReadPeer(peer, ORDERS_READ, (), hashes, REPLY_MAX_BYTES, lengths=lengths)
         self._order_reads[peer] = (read, now.boot)
         return [read]
 

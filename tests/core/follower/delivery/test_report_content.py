@@ -1,16 +1,17 @@
 """What a report says about the way in which it is written, and what makes it new."""
 
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
 from sidecar.core.decision.local_status import LocalStatus
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind
 from sidecar.core.follower.delivery.report_content import summarize
+from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.report import Lifecycle, Measured
 from sidecar.core.objects.trust import Mark, TrustRef
 from sidecar.core.reason import Reason
+from tests import builders, orders
 from tests.builders import now
 from tests.core.follower.test_reports import make_content
 
@@ -22,7 +23,8 @@ BEFORE = summarize(make_content(), None, now())
     [
         {"trust": TrustRef(version=2, sha256="2" * 64)},
         {"known_epoch": Mark(seq=2, sha256="2" * 64)},
-        {"orders": SimpleNamespace(sha256="2" * 64)},
+        {"orders": NO_HALTS.union([builders.make_order(orders.TRUST)])},
+        {"orders": NO_HALTS.union([orders.drill(1)])},
         {"snapshot": replace(CLOSED, no_lease_reason=Reason.NOT_SYNCED)},
         {"status": LocalStatus(holds=(Hold(Reason.AUDIT_UNWRITABLE, HoldKind.PASSING),))},
         {"runtime": Measured("2" * 64, None, None, {})},

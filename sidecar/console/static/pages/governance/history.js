@@ -9,10 +9,11 @@ import { warning, word } from "./boxes.js";
 
 export const PAGE_SIZE = 10;
 
-function describe({ sha256: signed, body: { seq, version, halt_id, scope, clears, requested_by } }) {
+function describe({ sha256: signed, body: { seq, version, halt_id, scope, clears, compaction, requested_by } }) {
   if (version) return ["key", to({ signed }, `Trust document ${version}`)];
   const changes = seq > 1 && to({ from: seq - 1, to: seq }, "changes");
   if (!halt_id) return ["epoch", to({ epoch: seq }, `Epoch ${seq}`), changes];
+  if (compaction) return ["yes", to({ signed }, "Compaction of ended halts"), `says it is ${requested_by}`];
   const text = clears ? `Clear of ${clears.slice(0, 8)}` : `Halt ${halt_id.slice(0, 8)} of ${scopeText(scope)}`;
   return [clears ? "yes" : "halted", to({ signed }, text), `says it is ${requested_by}`];
 }

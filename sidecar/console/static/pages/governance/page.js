@@ -5,7 +5,7 @@ import { getJson, isStale, serverNow, silenceMs, subscribe } from "../../lib/api
 import { h, render } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { blank, command, head, mark, notice, part, time } from "../../lib/parts.js";
-import { orderSet } from "../../verify/objects.js";
+import { countOrders, orderSet } from "../../verify/objects.js";
 import { remembered } from "../../verify/remembered.js";
 import { failure, fileBoxes, forgetButton, keysBox, markOf, p, quote, scopeText } from "./boxes.js";
 import { servicesBox, signedBy, soft, to, toSigned } from "./boxes.js";
@@ -23,13 +23,13 @@ async function judge(objects, beat) {
   const { trust, orders, epochs: [newest] } = objects;
   const valid = orders.filter((one) => one.by !== "failed");
   const halts = valid.filter(({ body }) =>
-    !body.clears && body.scope.kind !== "drill" && !valid.some((one) => one.body.clears === body.halt_id));
+    body.action === "halt" && body.scope.kind !== "drill" && !valid.some((one) => one.body.clears === body.halt_id));
   const state = { ...objects, beat, halts, seq: newest?.body.seq, complete: unchecked("No beat confirms this.") };
   const { issued_at, ttl_ms, epoch, halts: named } = beat?.body ?? {};
   const end = issued_at + ttl_ms + trust.body.limits.skew_max_ms;
   if (!(serverNow() < end) || beat.by === "failed") return state;
   const basis = weakest(beat, ...orders);
-  const { size } = new Set(orders.map((one) => one.sha256));
+  const size = countOrders(orders);
   const isSame = basis.by === "verified" ? (await orderSet(orders)).sha256 === named.sha256 : named.seq === size;
   if (isSame) state.complete = Date.now() < end + CLOCK_ERROR_MS ? basis : unchecked("By your clock, the beat is old.");
   const isBehind = (!isSame && named.seq >= size) || beat.body.trust.version > trust.body.version

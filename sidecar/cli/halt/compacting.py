@@ -1,0 +1,160 @@
+"""`epochgate clear --compact`: replace ended halts, their clears and old drills by one order.
+
+A compaction changes no traffic. It is therefore refused whenever a part of the fleet is unknown or
+too old to read it, while a halt or a clear would be signed.
+"""
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from sidecar import clock
+from sidecar.authority.signing import object_signer, peer_objects, regions
+from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.peer_orders import PeerOrders, count_orders
+from sidecar.cli.epoch.versions import find_old_readers
+from sidecar.cli.halt import delivery, quarantine
+from sidecar.cli.options.peer_options import PeerTarget
+from sidecar.cli.output import console
+from sidecar.cli.output.console import CliError
+from sidecar.core import readable
+from sidecar.core.objects import compaction, halt
+from sidecar.core.objects.halt import Order
+from sidecar.signer import Signer
+from sidecar.sync.redis_client import Peer
+
+DELETION_S = 5.0  # the longest wait for the next orders to leave a peer
+POLL_S = 0.1
+
+
+def warn_of_many_orders(count: int) -> None:
+    """Print a warning if a peer holds half as many orders as it should at most."""
+    if count >= halt.ORDERS_MAX // 2:
+        console.print_text(
+            f"warning: a peer holds {count} halts, clears and drills, and should hold at most "
+            f"{halt.ORDERS_MAX}; to replace the ended ones, run: epochgate clear --compact",
+            err=True,
+        )
+
+
+def compact(
+    target: PeerTarget, request: OrderRequest, keys: Sequence[Signer], output: str, *, force: bool
+) -> None:
+    """Sign and publish a compaction, and wait until the peers hold fewer orders.
+
+    Raises:
+        CliError: nothing was signed, the compaction may not have reached a region, or the replaced
+            orders are still on a peer.
+    """
+    found, order, results = target.run(
+        lambda peers: _publish(peers, target, request, keys, force=force)
+    )
+    after = found.orders.union([order])
+    fields: dict[str, object] = {
+        "clear_id": order.body.halt_id,
+        "replaced": len(found.orders.orders) + 1 - len(after.orders),
+        "still_in_force": [one.body.halt_id for one in after.active],
+    }
+    if output != "json":
+        fields["still_in_force"] = ", ".join(one.body.halt_id for one in after.active) or "no halt"
+    reach = delivery.find_reach(found.trust, results, {})
+    delivery.print_delivery("clear", reach, results, output, fields)
+    reach.check("clear", "whose peers keep the replaced orders")
+    expected = len(after.orders) + halt.DRILLS_KEPT
+    crowded = target.run(
+        lambda peers: _wait_for_deletion(peer_objects.answering(peers, results), found, expected)
+    )
+    if crowded:
+        held = ", ".join(f"{peer} holds {count}" for peer, count in crowded.items())
+        raise CliError(
+            "clear: the compaction is in force, but the replaced orders were not deleted "
+            f"({held}); a running authority deletes them if its account may; to update accounts of "
+            "earlier releases, run: epochgate peers accounts",
+            console.INCOMPLETE,
+        )
+
+
+def compact_if_full(target: PeerTarget, found: PeerOrders, by: str, keys: Sequence[Signer]) -> None:
+    """After a clear, use its keys for a compaction if there are `ORDERS_MAX` orders."""
+    count = len(found.orders.orders)
+    if count >= halt.ORDERS_MAX:
+        request = OrderRequest(f"{count} orders", requested_by=by)
+        try:
+            _, _, results = target.run(lambda peers: _publish(peers, target, request, keys))
+        except CliError as error:
+            console.print_text(f"warning: {error.message}", err=True)
+        else:
+            if peer_objects.OK in results.values():
+                note = (
+                    f"The peers held {count} orders, so a compaction now replaces the ended ones."
+                )
+                console.print_text(note, err=True)
+                return
+    warn_of_many_orders(count)
+
+
+async def _publish(
+    peers: Sequence[Peer],
+    target: PeerTarget,
+    request: OrderRequest,
+    keys: Sequence[Signer],
+    *,
+    force: bool = False,
+) -> tuple[PeerOrders, Order, dict[str, str]]:
+    found, members = await quarantine.read_fleet(peers, target.trust)
+    trust, now = found.trust, clock.now().wall
+    _check_all_read(found)
+    known = found.orders.union(found.outdated.orders)
+    if known.orders == found.orders.active:
+        raise CliError("clear: no halt has ended, so there is nothing to compact", console.BAD_DATA)
+    answering = peer_objects.answering(peers, found.results)
+    too_old = await find_old_readers(answering, trust, [readable.COMPACTIONS], members, now)
+    if too_old and not force:
+        raise CliError(
+            f"clear: no compaction was signed, because {too_old[0]}. Upgrade them first. With "
+            "--force, older sidecars deny all requests until they are upgraded",
+            console.BAD_DATA,
+        )
+    named = (beat.body.halts.seq for beat in await peer_objects.read_beats(answering, trust, now))
+    numbers = (trust.body.floors.halt, *named)
+    content = compaction.plan(found.orders, trust.version, numbers, found.outdated)
+    try:
+        request = replace(request, compaction=content)
+        order = object_signer.make_order(trust, delivery.fresh_id(), request, keys, now)
+    except CeremonyError as error:
+        raise CliError(f"clear: {error}", console.BAD_DATA) from None
+    for ended in filter(halt.OrderSet((order,)).is_replaced, found.orders.active):
+        console.print_text(
+            f"warning: clear: halt {ended.body.halt_id} ({ended.body.scope}) was ended by keys "
+            "that are now revoked, and stays ended; if you still need it, halt again",
+            err=True,
+        )
+    return found, order, await delivery.deliver(peers, trust, order)
+
+
+def _check_all_read(found: PeerOrders) -> None:
+    quorum = found.trust.body.quorum
+    problem = regions.describe_unread(found.results, quorum)
+    if found.answered < quorum.r:
+        why = explain_failures(found.results)
+        problem = f"{found.answered} of {quorum.r} needed peers answered {why}"
+    if problem is not None:
+        message = f"clear: no compaction was signed, because {problem}"
+        raise CliError(message, console.UNAVAILABLE)
+
+
+async def _wait_for_deletion(
+    peers: Sequence[Peer], found: PeerOrders, expected: int
+) -> Mapping[str, int]:
+    """Return the peers that hold more than `expected` orders when their numbers stop falling."""
+    loop = asyncio.get_running_loop()
+    fewest, ends_s = None, 0.0
+    while True:
+        counts = await count_orders(peers, found.trust.domain)
+        crowded = {peer: count for peer, count in counts.items() if count > expected}
+        if fewest is None or sum(crowded.values()) < fewest:
+            fewest, ends_s = sum(crowded.values()), loop.time() + DELETION_S
+        if not crowded or loop.time() > ends_s:
+            return crowded
+        await asyncio.sleep(POLL_S)

@@ -1,0 +1,45 @@
+"""Prepare a drill so that drills never take the room that a real halt needs."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from sidecar import clock
+from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.peer_orders import count_orders
+from sidecar.cli.epoch.versions import find_old_readers
+from sidecar.cli.fleet_status import reports
+from sidecar.cli.halt.compacting import warn_of_many_orders
+from sidecar.core import readable
+from sidecar.core.issuer.fleet import Member
+from sidecar.core.objects import halt
+from sidecar.core.objects.trust import Trust
+from sidecar.sync.redis_client import Peer
+
+
+async def prepare_drill(
+    peers: Sequence[Peer], trust: Trust, request: OrderRequest, members: Sequence[Member] | None
+) -> OrderRequest:
+    """Return the request for a transient drill, unless a running process is too old for that.
+
+    Args:
+        peers: The peers that answer.
+        trust: The trust document in force.
+        request: The content of the drill.
+        members: All instances that report, or None if they have not been read.
+
+    Raises:
+        CeremonyError: the peers hold too many orders.
+    """
+    now = clock.now().wall
+    count = max((await count_orders(peers, trust.domain)).values(), default=0)
+    if count >= halt.DRILLS_REFUSED_AT:
+        raise CeremonyError(
+            f"no drill was signed, because a peer holds {count} orders and the remaining room is "
+            "kept for real halts, which still work; to make room, upgrade all processes and run: "
+            "epochgate clear --compact"
+        )
+    warn_of_many_orders(count)
+    if members is None:
+        members = await reports.read_instances(peers, trust, now)
+    too_old = await find_old_readers(peers, trust, [readable.TRANSIENT_DRILLS], members, now)
+    return replace(request, is_transient=not too_old)
