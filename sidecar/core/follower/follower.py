@@ -45,7 +45,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.content_store import Missing
-from sidecar.core.peers.high_water_marks import Marks
+from sidecar.core.peers.high_water_marks import Marks, former_keys
 from sidecar.core.reason import ProtocolError, Reason
 
 __all__ = ["Follower", "FollowerConfig"]
@@ -303,11 +303,21 @@ class Follower:
         commands = self._publish() if self._snapshot_with_holds() != before else []
         if ended.unmet:
             commands += self._lifecycle.failed(now, ended.sorted_unmet)
+        self._take_earlier_keys()
         if self._state.dirty:
             commands += self._store_state(None)
         commands.append(self._reply_evaluator.summary(ended, outcome, ended.spent_ms(now)))
         commands.append(self._pace.finish_round(ended, now, is_held=bool(self._beat_holds.current)))
         return commands
+
+    def _take_earlier_keys(self) -> None:
+        """Verify orders with the keys that this round has found in an earlier trust document."""
+        found = self._reads.earlier_keys.trust
+        if found is not self._trust and former_keys(found) != former_keys(self._trust):
+            self._trust = found
+            self._state.add_former_keys(found)
+            self._reply_evaluator.set_trust(found)
+            self._reads.set_verifier(self._reply_evaluator.verifier)
 
     def _compare_clocks(self, now: Now) -> list[ev.Command]:
         reason = self._lease_evaluator.clock_watch.compare(now, self._lease_evaluator.lease_terms)

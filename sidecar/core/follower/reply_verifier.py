@@ -37,6 +37,8 @@ FRAMES_MAX = 32  # frames of short beats: a few for each authority
 SETS_MAX = 8  # cached lists of orders; each peer may serve them in an order of its own
 KNOWN_ORDERS_MAX = 20_000  # cached orders: more than one reply can hold
 
+_LACK_OF_KEYS = (Reason.KEY_UNKNOWN, Reason.THRESHOLD_NOT_MET)
+
 K = TypeVar("K")
 T = TypeVar("T")
 
@@ -77,6 +79,7 @@ class ReplyVerifier:
 
     Attributes:
         issuers: Key IDs of the authorities whose beats are read, sorted.
+        has_unknown_signers: Whether an order was signed with keys that have no role now.
     """
 
     def __init__(self, trust: Trust, terms: LeaseTerms) -> None:
@@ -91,6 +94,7 @@ class ReplyVerifier:
         self.issuers: tuple[str, ...] = tuple(sorted(trust.keys[Role.BEAT]))
         self._beat_keys = tuple(redis_keys.beat_key(trust.domain, one) for one in self.issuers)
         self._halts_key = redis_keys.halts_key(trust.domain)
+        self.has_unknown_signers = False
 
     def keys_to_read(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
         """Return the Redis keys of a whole reply: those of strings, and those of hashes."""
@@ -245,6 +249,7 @@ class ReplyVerifier:
         try:
             return halt.open_order(raw, self._trust, now)
         except ProtocolError as error:
+            self.has_unknown_signers |= error.reason in _LACK_OF_KEYS
             if error.reason not in (Reason.KEY_REVOKED, Reason.THRESHOLD_NOT_MET):
                 raise
             signatures = halt.parse_envelope(raw).signatures

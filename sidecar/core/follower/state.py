@@ -208,6 +208,11 @@ class FollowerState:
         self._valid_orders = self.halts.without_void(after)
         return after
 
+    def add_former_keys(self, same: Trust) -> None:
+        """Replace the trust document in force by itself with more former keys, and store those."""
+        assert same.sha256 == self._trust.sha256, "only `adopt_successor` changes the document"
+        self._trust, self.dirty = same, True
+
     def find_trust_conflict(self, successor: Trust) -> events.Conflict | None:
         """Return a conflict if another trust document with the same version is being stored."""
         stored = self.successor

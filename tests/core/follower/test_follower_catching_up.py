@@ -5,14 +5,18 @@ from dataclasses import replace
 import msgspec
 import pytest
 
+from sidecar.core.follower import events as ev
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.objects import epoch as epochs
+from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark, Revoked, Role
 from sidecar.core.peers import high_water_marks, redis_keys
+from sidecar.core.reason import Reason
 from sidecar.signer import sign
 from tests import builders, rotation
 from tests.builders import NOW
-from tests.core.follower.rig import FIRST, NEXT, TRUST, Rig, beat
+from tests.core.follower.rig import FIRST, NEXT, TRUST, Rig, beat, make_reply, of_type
+from tests.orders import clear_of
 
 AT_FIRST = rotation.floors(Mark(seq=1, sha256=FIRST.sha256))
 NEW_KEYS = rotation.other_keys(Role.EPOCH)
@@ -114,3 +118,37 @@ def test_keys_that_once_signed_orders_are_remembered_under_a_newer_file():
     stored = high_water_marks.decode(FollowerState(second, None).encode(), "test")
     started = high_water_marks.trust_in_force(stored, replace(third, former={}), NOW)
     assert started.former[Role.HALT] == third.former[Role.HALT] != second.former[Role.HALT]
+
+
+def run_rounds(rig, orders, documents):
+    """Run rounds in which the peers also serve the trust documents that are asked for."""
+    held = {redis_keys.trust_key("test", one.version): (one.raw,) for one in documents}
+    named = NO_HALTS.union(orders)
+    for seq in range(1, 7):
+        at = builders.now(500 * seq)
+        raw = builders.beat_bytes(rig.trust, FIRST, seq=seq, issued_at=at.wall, orders=named)
+        for read in of_type(rig.start_round(500 * seq), ev.ReadPeer):
+            asked = {key: held[key] for key in read.strings if key in held}
+            values = {**make_reply(raw, orders=orders), **asked}
+            rig.handle(ev.PeerReplied(read.peer, read.round, values), at)
+    return [hold.reason for hold in rig.gate.holds]
+
+
+RETIRING = rotation.make_successor(TRUST, {Role.HALT: rotation.other_keys(Role.HALT)})
+NEWEST = replace(rotation.make_successor(RETIRING), former={})
+OLD_HALT = builders.make_order(TRUST, issued_at=RETIRING.body.issued_at)
+
+
+def test_orders_of_a_retired_key_are_verified_with_the_earlier_documents_on_the_peers():
+    rig = Rig(trust=NEWEST)
+    assert run_rounds(rig, [OLD_HALT, clear_of(OLD_HALT)], [TRUST, RETIRING]) == []
+    assert rig.lease is not None
+    assert high_water_marks.decode(rig.disk, "test").former == high_water_marks.former_keys(
+        RETIRING
+    )
+
+
+def test_an_earlier_document_that_the_chain_does_not_name_gives_no_key():
+    other_first = builders.make_trust(expires=NOW + 1)
+    holds = run_rounds(Rig(trust=NEWEST), [OLD_HALT, clear_of(OLD_HALT)], [other_first, RETIRING])
+    assert holds == [Reason.HALT_WITHHELD]

@@ -24,6 +24,7 @@ Rules:
 from collections.abc import Sequence
 
 from sidecar.core.follower import events as ev
+from sidecar.core.follower.earlier_keys import EarlierKeys
 from sidecar.core.follower.lease_evaluator import LeaseEvaluator
 from sidecar.core.follower.reading.beat_forms import BeatForms
 from sidecar.core.follower.reading.order_counts import OrderCounts
@@ -56,6 +57,9 @@ class PeerReads:
         state: The state of the follower.
         evaluator: Has the trust document in force, the pace and the reporter.
         verifier: Verifies replies under that document.
+
+    Attributes:
+        earlier_keys: What the replies have shown of earlier trust documents.
     """
 
     def __init__(
@@ -79,10 +83,15 @@ class PeerReads:
 
     def set_trust(self, trust: Trust, verifier: ReplyVerifier) -> None:
         """Forget what was verified under the previous trust document."""
-        self._issuers = verifier.issuers
         self._halts = (redis_keys.halts_key(trust.domain),)
         self._successor = redis_keys.trust_key(trust.domain, trust.version + 1)
-        self._beats = BeatForms(trust.domain, verifier)
+        self.earlier_keys = EarlierKeys(trust)
+        self.set_verifier(verifier)
+
+    def set_verifier(self, verifier: ReplyVerifier) -> None:
+        """Forget what the previous verifier has accepted and refused."""
+        self._verifier, self._issuers = verifier, verifier.issuers
+        self._beats = BeatForms(self.earlier_keys.trust.domain, verifier)
         self._counts = OrderCounts(self._halts[0], verifier)
 
     def start_round(self, current: Round) -> Reads:
@@ -128,8 +137,9 @@ class PeerReads:
         reporter = self._reporter if current.is_reporting else None
         counts = counts and self._can_count(peer)
         own = reporter.take_keys_to_inspect(peer) if reporter else ()
+        earlier = self.earlier_keys.keys_to_read if self._verifier.has_unknown_signers else ()
         read = current.asked[peer] = ev.ReadPeer(
-            peer, current.number, (*beats, self._successor),
+            peer, current.number, (*beats, *earlier, self._successor),
             () if counts else self._halts, REPLY_MAX_BYTES,
             reporter.proof_fields(peer, self._issuers) if reporter and (with_proofs or own) else (),
             reporter.writer.commands(peer) if reporter else (),
@@ -146,6 +156,8 @@ class PeerReads:
         self._is_prompt[peer] = self._pace.is_prompt(current.sent.boot, now)
         if event.connection:
             self._connected.add(peer)
+        if self._verifier.has_unknown_signers:
+            self.earlier_keys.take(event.values)
         has_orders = self._has_orders(event, asked)
         found = self._beats.complete(peer, asked.strings, event.values, now)
         wants_repeat = self._follow_writes(event, asked) and peer not in current.read_twice
