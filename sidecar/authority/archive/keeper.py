@@ -1,4 +1,4 @@
-"""Keep the archive up to date, and write its history to peers that have lost their data.
+"""Keep the archive up to date, and write its history to peers that lack a part of it.
 
 The issuer itself writes the current epoch and its blobs to an empty peer. The archive gives it
 these blobs after a restart. Earlier epochs are needed as well: by a sidecar that has missed two of
@@ -14,6 +14,7 @@ from contextlib import suppress
 
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.archive.folder import ArchiveFolder, Copy
+from sidecar.authority.evidence.folder import payload_digest
 from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.core import canonical, envelope
@@ -26,6 +27,7 @@ from sidecar.core.reason import ProtocolError
 PERIOD_S = 0.25
 REFILL_PERIODS = 8  # peers are checked every two seconds
 RETRY_PERIODS = 150  # refills, or five minutes, until blobs that no peer had are looked for again
+LINKS_CHECKED = 8  # epochs between the oldest and the newest that one refill looks for, in turn
 BATCH_MAX_BYTES = 512 * 1024  # of one write; the peer answers other clients in between
 
 IssuerView = Callable[[], tuple[Trust, Epoch | None, ContentStore]]
@@ -53,6 +55,7 @@ class ArchiveKeeper:
         self._has_failed = False
         self._complete: set[Copy] = set()  # epochs of which all blobs are stored
         self._retry_in = 0  # calls of `complete` that do nothing
+        self._turn = 0  # position in the history of the next epochs to look for
 
     def load(self) -> None:
         """Give the stored blobs to the issuer; call this before its first beat."""
@@ -153,7 +156,7 @@ class ArchiveKeeper:
         return {sha256: size for sha256, size in named.items() if sha256 not in files}
 
     async def refill(self) -> None:
-        """Write the history to each peer that lacks its oldest or its newest epoch."""
+        """Write the history to each peer that lacks one of its epochs, or has other bytes."""
         trust, current, _ = self._issuer()
         earlier = [
             copy for copy in self._epochs() if current is not None and copy.seq < current.seq
@@ -164,10 +167,15 @@ class ArchiveKeeper:
         # The two ends are written last, so that an interrupted refill is repeated.
         copies = [copy for copy in self._folder.history if copy.kind == "blob"]
         copies += [*earlier[1:-1], *ends]
+        # A peer that was away for some epochs has both ends, and lacks links in between.
+        start = self._turn if self._turn < len(earlier) else 0
+        self._turn = start + LINKS_CHECKED
+        checked = list(dict.fromkeys((*ends, *earlier[start : self._turn])))
         for peer in self._peers:
-            keys = tuple(_key(trust.domain, copy) for copy in ends)
+            keys = tuple(_key(trust.domain, copy) for copy in checked)
             found, results = await peer_objects.read_unverified([peer], keys)
-            if results[peer.id] == peer_objects.OK and len(found) < len(keys):
+            held = {payload_digest(raw) for raw in found}
+            if results[peer.id] == peer_objects.OK and any(c.sha256 not in held for c in checked):
                 await self._write(peer, trust.domain, copies)
 
     async def _write(self, peer: PeerLike, domain: str, copies: Sequence[Copy]) -> None:

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from sidecar.authority.archive import keeper
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
 from sidecar.authority.evidence.folder import GovernanceFolder
@@ -92,3 +93,14 @@ async def test_a_disk_error_is_reported_once_and_saving_goes_on_later(start, tmp
     (tmp_path / "blobs").unlink()
     await authority.keeper.save()
     assert OLD in ArchiveFolder(tmp_path).load().values()
+
+
+@pytest.mark.parametrize("damage", [("DEL",), ("SET", "other bytes")])
+async def test_a_peer_that_lacks_one_link_in_the_middle_gets_it(start, valkey, monkeypatch, damage):
+    monkeypatch.setattr(keeper, "LINKS_CHECKED", 1)
+    authority, key = start(), f"eg:{{test}}:epoch:{CHAIN[1].epoch.sha256}"
+    await authority.adopt(CHAIN[3])
+    valkey.do(damage[0], key, *damage[1:])
+    for _ in CHAIN:
+        await authority.keeper.refill()
+    assert valkey.do("GET", key) == CHAIN[1].raw
