@@ -318,6 +318,21 @@ tests:
         eval_time: 9m
         exp_samples: *forked
 
+  - name: a limit of which half is used is one alert for all authorities
+    interval: 1m
+    input_series:
+      - {series: 'epochgate_authority_limit_used_ratio{instance="a", limit="orders"}', values: '0.5x20'}
+      - {series: 'epochgate_authority_limit_used_ratio{instance="b", limit="orders"}', values: '0.6x20'}
+      - {series: 'epochgate_authority_limit_used_ratio{instance="a", limit="peer-memory"}', values: '0.49x20'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 14m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {value: 1, labels: '{alertname="EpochgateLimitHalfUsed", limit="orders"}'}
+
   - name: sidecars that stay behind are one alert, and a rollout is none
     interval: 1m
     input_series:

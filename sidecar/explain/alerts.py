@@ -223,6 +223,15 @@ ALERTS = (
          Step("Run `epochgate explain` with the reason code, and follow its advice.")),
         reasons=("EG205", "EG206", "EG607", "EG807")),
     Runbook(
+        "EpochgateLimitHalfUsed", "Something that grows with time has used half of its limit",
+        "Nothing is denied. Near the limit, commands refuse drills and new policies, so that halts "
+        "still find room.",
+        "Orders, epochs, policies or records have accumulated on the peers or in the state folder "
+        "of an authority. The label `limit` says which limit is meant.",
+        (_check("Find the peer or the authority, and read what to do.", "growth"),
+         Step("Follow that advice. Authorities measure every five minutes, so the alert ends a "
+              "little later."))),
+    Runbook(
         "EpochgateAuditBudgetRunningOut", "The audit log will use up its space within 30 days",
         "The sidecar still forwards requests. At the present rate, it will deny them after the "
         "time that the alert names.",

@@ -31,6 +31,9 @@ class Limit(StrEnum):
     STATE_FILES = "state-files"
 
 
+USED_BY_BLOBS = (Limit.PEER_MEMORY, Limit.STATE_BYTES, Limit.STATE_FILES)
+USED_BY_DRILLS = (*USED_BY_BLOBS, Limit.GOVERNANCE_LOG)  # orders have `halt.DRILLS_REFUSED_AT`
+
 _ENLARGE = "enlarge the volume of the authority's state folder"
 ADVICE = {
     Limit.ORDERS: "remove ended halts and drills with `epochgate clear --compact`",
@@ -97,7 +100,7 @@ def highest(usages: Iterable[Usage]) -> list[Usage]:
 
 
 def refusal_reason(
-    by_peer: Mapping[str, Sequence[Usage]], quorum: Quorum, limits: Collection[Limit] = tuple(Limit)
+    by_peer: Mapping[str, Sequence[Usage]], quorum: Quorum, limits: Collection[Limit]
 ) -> str | None:
     """Return why nothing dispensable may be added to these limits and what to do, or None."""
     full = [

@@ -55,7 +55,7 @@ async def read_usage(peers: Sequence[PeerLike], trust: Trust) -> dict[str, list[
 
 
 async def check_room(
-    peers: Sequence[PeerLike], trust: Trust, only: Collection[Limit] = tuple(Limit)
+    peers: Sequence[PeerLike], trust: Trust, only: Collection[Limit]
 ) -> str | None:
     """Return why nothing dispensable may be added to these limits and what to do, or None."""
     return limits.refusal_reason(await read_usage(peers, trust), trust.body.quorum, only)

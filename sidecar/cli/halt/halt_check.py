@@ -11,6 +11,7 @@ import click
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
+from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.order_delivery import publish_order
@@ -66,7 +67,8 @@ def halt_check(
 
     Authorities record the drill, and delete it from the peers after five minutes. While a running
     process is older than version 0.4.0, the drill stays until `epochgate clear --compact`. If a
-    peer holds 2,048 orders, the command signs nothing and exits with status 65.
+    peer holds 2,048 orders, the command signs nothing and exits with status 65. It does the same if
+    the memory of the peers, or the state folder or governance log of an authority, is nearly full.
 
     Exit status 75: the command was given the peers of several regions, and the drill may not have
     reached one of them.
@@ -87,11 +89,11 @@ def halt_check(
             what = "returned the reports" if watch.has_wrong_account else "answered"
             raise CliError(f"halt-check: no peer {what} {why}", console.UNAVAILABLE)
         if service is not None and service not in services:
-            everybody = await FleetReader(peers, trust.domain).read(clock.now())
-            hint = suggest_name(service, {member.report.body.service for member in everybody})
-            console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
+            await _warn_of_silent_service(peers, trust.domain, service)
         challenge = _fresh_challenge()
         answering = [peer for peer in peers if peer.id not in watch.failures]
+        if problem := await peer_usage.check_room(answering, trust, limits.USED_BY_DRILLS):
+            raise CeremonyError(f"no drill was signed: {problem}")
         request = _drill(challenge, service)
         request = await prepare_drill(answering, trust, request, None if service else members)
         order = object_signer.make_order(trust, _fresh_challenge(), request, signers, now.wall)
@@ -113,6 +115,12 @@ def halt_check(
     _print_quotes(quoted, reader.gaps, reach, output)
     reach.check("halt-check", "and a halt would not reach it either")
     _check_quotes(quoted, reader, timeout_ms)
+
+
+async def _warn_of_silent_service(peers: Sequence[Peer], domain: str, service: str) -> None:
+    everybody = await FleetReader(peers, domain).read(clock.now())
+    hint = suggest_name(service, {member.report.body.service for member in everybody})
+    console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
 
 
 def _check_quotes(quoted: Quoted, reader: CommandReader, timeout_ms: int) -> None:

@@ -95,3 +95,18 @@ def test_check_warns_at_half_of_a_limit(tmp_path, valkeys, monkeypatch, fill, re
     assert finding()["result"] == "ok"
     fill(valkeys, 0.55)
     assert (finding()["result"], remedy in finding()["advice"]) == ("warning", True)
+
+
+@pytest.mark.parametrize(("fill", "remedy"), WAYS[1:])
+def test_a_drill_is_refused_before_a_halt_fails(tmp_path, valkeys, fill, remedy):
+    fleet = make_fleet(tmp_path, valkeys)
+    signed = (*fleet.peers(), *fleet.keys(Role.HALT, 1))
+    fill(valkeys, 0.8)
+    assert "no instance reports" in fleet.run("halt-check", *signed, "--timeout", "1ms").output
+    fill(valkeys, 0.92)
+    count = valkeys[0].do("HLEN", HALTS)
+    refused = fleet.run("halt-check", *signed, "--timeout", "1ms")
+    assert (refused.exit_code, remedy in refused.output) == (65, True)
+    assert valkeys[0].do("HLEN", HALTS) == count
+    assert fleet.run("halt", *signed, "--reason", "a leak").exit_code == 0
+    assert valkeys[0].do("HLEN", HALTS) == count + 1

@@ -247,6 +247,14 @@ groups:
           summary: "{{ $value }} sidecar(s) use an old epoch or trust document"
           description: Run `epochgate status --fleet` to see which, and why.
           runbook_url: "{{ $externalURL }}/user/runbooks/EpochgateFleetDiverged.md"
+      - alert: EpochgateLimitHalfUsed
+        expr: max without (instance, pod) (epochgate_authority_limit_used_ratio) >= 0.5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the limit {{ $labels.limit }} is used"
+          description: Run `epochgate check --only growth` to see where, and what to do.
+          runbook_url: "{{ $externalURL }}/user/runbooks/EpochgateLimitHalfUsed.md"
   - name: epochgate-audit
     rules:
       - alert: EpochgateAuditBudgetRunningOut
