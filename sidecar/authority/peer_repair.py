@@ -84,8 +84,9 @@ async def plan_repair(
     plans = {}
     for peer, held in holdings.items():
         missing = missing_links.find_missing_links(links, held)
-        if is_forked:  # A person has to choose between the two histories.
-            missing = replace(missing, epochs=(), head=None)
+        if is_forked and (missing.epochs or missing.head):  # a person has to choose one history
+            obstacle = missing.obstacle or "lacks epochs, of which other peers have two histories"
+            missing = replace(missing, epochs=(), head=None, obstacle=obstacle)
         if void := [order for order in missing.halts if order in outdated.orders]:
             obstacle = f"lacks halt {void[0].body.halt_id}, whose key was revoked"
             missing = replace(missing, obstacle=missing.obstacle or obstacle)

@@ -98,7 +98,8 @@ def _find_successor(trust: Trust, raws: Iterable[bytes], now: WallMs) -> Trust |
     if len(following) > 1:
         raise CeremonyError(
             f"two valid trust documents have number {trust.version + 1}; root keys signed both; "
-            "find out which one is intended"
+            "find out which one is intended; if each is in use in a region of its own, "
+            f"{peer_failures.REJOIN}"
         )
     return next(iter(following.values()), None)
 

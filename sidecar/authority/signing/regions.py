@@ -31,6 +31,11 @@ def find_unreached(results: Mapping[str, str], quorum: Quorum, needed: int) -> l
     return failed if has_several(results, quorum) and len(failed) > quorum.n - needed else []
 
 
+def may_form_region(peers: Sized, quorum: Quorum) -> bool:
+    """Return whether a region would have no write quorum without these peers."""
+    return len(peers) > quorum.n - quorum.w
+
+
 def describe_unread(results: Mapping[str, str], quorum: Quorum) -> str | None:
     """Return which peers may form a region that a read has missed and what to do, or None."""
     if not find_unreached(results, quorum, quorum.r):

@@ -52,6 +52,7 @@ RETRY_S = 0.5
 CHECKS: Mapping[str, Callable[[Deployment], Iterable[Finding]]] = {
     "peers": peer_checks.peers,
     "quorum": peer_checks.quorum,
+    "regions": peer_checks.regions,
     "data": peer_checks.data,
     "limits": account_checks.limits,
     "accounts": account_checks.accounts,
@@ -78,6 +79,9 @@ INVENTORY_CHECKS: Mapping[str, Callable[[Inventory], Iterable[Finding]]] = {
     "workloads": workload_checks.workloads,
     "proxies": configurations.proxies,
 }
+_FLEET_WIDE = frozenset(
+    ("data", "epoch", "entries", "halts", "authorities", "governance", "clocks", "sidecars")
+)
 _WIDTH = max(map(len, [*CHECKS, *INVENTORY_CHECKS]))
 _MANIFESTS = click.Path(path_type=Path, exists=True, allow_dash=True)
 Findings = list[tuple[str, Finding]]
@@ -197,7 +201,7 @@ def check(
     deadline = boot_after(clock.now().boot, wait_ms)
     console.show_progress("reading the peers ..." * has_fleet)
     while True:
-        findings = [] if files is None else _run(CHECKS, look_at(files), only)
+        findings = [] if files is None else _check_fleet(look_at(files), only)
         if has_places:
             # What cannot be read may contain anything, so this is reported with every check.
             findings += _run(INVENTORY_CHECKS, places.read(), only and (*only, "objects"))
@@ -220,6 +224,18 @@ def _names_fleet() -> bool:
     source = click.get_current_context().get_parameter_source
     names = ("config", "peers", "sidecar_file")
     return any(source(name) is ParameterSource.COMMANDLINE for name in names)
+
+
+def _check_fleet(deployment: Deployment, only: Sequence[str]) -> Findings:
+    """Run the checks. Those of the whole fleet are not `ok` while its regions may differ."""
+    if not deployment.fleet.region_problems or (only and _FLEET_WIDE.isdisjoint(only)):
+        return _run(CHECKS, deployment, only)
+    return [
+        (name, Finding("skipped", f"not known for each region: {finding.text}"))
+        if name in _FLEET_WIDE and finding.result == "ok"
+        else (name, finding)
+        for name, finding in _run(CHECKS, deployment, only and (*only, "regions"))
+    ]
 
 
 def _run(

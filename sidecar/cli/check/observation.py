@@ -19,6 +19,7 @@ from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
 from sidecar.cli.check.shared_keys import read_claims
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.peer_queries import ask
+from sidecar.cli.fleet_status.region_problems import find_region_problems
 from sidecar.cli.options.peer_options import TIMEOUT_MS
 from sidecar.core.decision import report_counters
 from sidecar.core.issuer.instances.member import NEVER
@@ -79,6 +80,7 @@ class Observation:
         lost_epoch: Which epoch the fleet uses although the peers lack it, or None.
         lost_orders: The sidecars that know halts or clears which the peers lack.
         usage: How much is used of each limit of what grows with time, as far as the peers tell.
+        region_problems: Which of several regions were not read or are behind, and what to do.
     """
 
     trust: Trust
@@ -99,6 +101,7 @@ class Observation:
     lost_epoch: str | None = None
     lost_orders: list[str] = field(default_factory=list)
     usage: list[limits.Usage] = field(default_factory=list)
+    region_problems: list[str] = field(default_factory=list)
 
     def plans(self) -> dict[str, EpochPlan]:
         """Return service -> its files, as far as peers have them; "" has the default."""
@@ -120,6 +123,8 @@ async def observe(peers: Sequence[Peer], pinned: Trust) -> Observation:
         return seen
     except CeremonyError as error:
         seen.conflict = str(error)
+    results = {peer.id: seen.failures.get(peer.id, peer_objects.OK) for peer in peers}
+    seen.region_problems = await find_region_problems(working, seen.trust, results)
     if seen.state is not None and seen.state.newest is not None:
         seen.policy, seen.routes = await peer_objects.read_policy_and_routes(
             working, seen.trust, seen.state.newest

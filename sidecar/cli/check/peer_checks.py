@@ -101,6 +101,13 @@ def quorum(deployment: Deployment) -> Iterator[Finding]:
         )  # fmt: skip
     working = len(fleet.servers) - len(stale)
     text = f"{working} of {signed.n} peers work, and the quorum is {needed}"
+    if (total := len(fleet.servers) + len(fleet.failures)) > signed.n:
+        # All peers that fail may belong to one region.
+        working, count = max(0, signed.n - (total - working)), working
+        text = (
+            f"{count} of {total} peers work, so at least {working} of {signed.n} in each region, "
+            f"and the quorum is {needed}"
+        )
     if working < needed:
         yield Finding("failed", text, "Repair the peers. Until then, sidecars deny all requests.")
     elif working == needed:
@@ -116,6 +123,19 @@ def _has_beat(deployment: Deployment, peer: str) -> bool:
         sender.signed_at - dates.get(key, 0) < sender.body.ttl_ms
         for key, sender in deployment.fleet.authorities.items()
     )
+
+
+def regions(deployment: Deployment) -> Iterator[Finding]:
+    """If there are several regions, each was read and has the halts and epochs of the others."""
+    fleet = deployment.fleet
+    for problem in fleet.region_problems:
+        text, _, advice = problem.partition("); ")
+        yield Finding("failed", f"{text})", f"{advice[:1].upper()}{advice[1:]}.")
+    has_several = len(deployment.files.target.addresses) > fleet.trust.body.quorum.n
+    if has_several and not fleet.servers:
+        yield Finding("failed", "no region can be read", "See: epochgate explain peer-lost")
+    elif has_several and not fleet.region_problems:
+        yield Finding("ok", "each region has the same halts, epochs and trust documents")
 
 
 def data(deployment: Deployment) -> Iterator[Finding]:

@@ -181,18 +181,13 @@ def issue_epoch(
             console.print_text(f"warning: {warning}", err=True)
         print_preview(preview, subject, options.output)
         if options.dry_run:
-            end = format_time(before.now + prepared.plan.life_ms)
-            if options.output == "json":
-                console.print_json({"follows": follows, "not_after": end, **prepared.as_json()})
-            else:
-                console.print_text(f"Nothing was signed; {subject} would end at {end}.", err=True)
+            _print_dry_run(options, prepared, follows, subject)
             return
         if preview.denied or preview.risks:
             questions.confirm(f"Sign {subject} anyway?", yes=options.yes)
         check = options.denials.with_baseline(options.target) if options.watch else None
-        done = options.target.run(
-            lambda peers: _sign_and_publish(peers, prepared, signers, options)
-        )
+        sign = functools.partial(_sign_and_publish, prepared, signers, force=options.force)
+        done = options.target.run(sign)
     except CeremonyError as error:
         raise CliError(f"epoch: {error}", console.BAD_DATA) from None
     try:
@@ -207,7 +202,7 @@ def issue_epoch(
 
 
 async def _sign_and_publish(
-    peers: Sequence[Peer], prepared: Prepared, signers: Sequence[Signer], options: IssueOptions
+    prepared: Prepared, signers: Sequence[Signer], peers: Sequence[Peer], *, force: bool
 ) -> _Issued:
     before, plan = prepared.before, prepared.plan
     answered = {peer.id for peer in before.peers}
@@ -221,7 +216,7 @@ async def _sign_and_publish(
     async def unchanged_trust() -> Trust:
         _, trust, state = await read_newest_state(working, before.trust)
         results = {peer.id: state.results.get(peer.id, "no answer") for peer in peers}
-        region_checks.check_all_read(results, trust, force=options.force)
+        region_checks.check_all_read(results, trust, force=force)
         if (trust.sha256, state.newest) != (before.trust.sha256, before.epoch):
             raise CeremonyError(
                 "another epoch or trust document was published in the meantime, so nothing was "
@@ -240,6 +235,16 @@ async def _sign_and_publish(
     results = {peer.id: written[peer.id] for peer in peers}
     done = await repair_peers(peer_objects.answering(peers, results), trust, clock.now().wall)
     return _Issued(epoch, raw, need, results, done.results)
+
+
+def _print_dry_run(
+    options: IssueOptions, prepared: Prepared, follows: int | None, subject: str
+) -> None:
+    end = format_time(prepared.before.now + prepared.plan.life_ms)
+    if options.output == "json":
+        console.print_json({"follows": follows, "not_after": end, **prepared.as_json()})
+    else:
+        console.print_text(f"Nothing was signed; {subject} would end at {end}.", err=True)
 
 
 def _print_changes(options: IssueOptions, prepared: Prepared, hint: str) -> None:

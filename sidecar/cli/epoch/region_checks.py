@@ -56,7 +56,8 @@ async def check_regions(
         is_current = held.head is not None and held.head in reader.links.epochs[-1:]
         if missing.obstacle is not None and not is_current:
             left_out[peer] = f"{CANNOT_FOLLOW}: {missing.obstacle}"
-    if forks:
+    # A single peer must not be able to prevent an epoch. It is left out, and the output names it.
+    if regions.may_form_region(forks, trust.body.quorum):
         problem = f"the regions have different histories ({group_failures(forks)}); {REJOIN}"
         if not force:
             raise CeremonyError(f"{problem}, or use --force to sign for the other peers alone")
@@ -76,7 +77,7 @@ def check_all_read(results: Mapping[str, str], trust: Trust, *, force: bool) -> 
     if force:
         return [f"{unread}; sign no epoch in that region until `epochgate peers repair` succeeds"]
     raise CliError(
-        f"epoch: nothing was signed, because another region may have an epoch with the next "
+        f"epoch: nothing was published, because another region may have an epoch with the next "
         f"number: {unread}; then repeat this command. To stop traffic now, use `epochgate halt`. "
         "If you are sure that nobody signs an epoch in that region, use --force",
         console.UNAVAILABLE,

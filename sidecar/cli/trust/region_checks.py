@@ -41,7 +41,7 @@ async def check_regions(
         if (obstacle := missing_links.find_missing_links(reader.links, held).obstacle)
     }
     unread = regions.describe_unread({**read, **reader.results}, quorum)
-    if forks:
+    if regions.may_form_region(forks, quorum):
         problem = f"the regions have different histories ({group_failures(forks)}); {REJOIN}"
         advice, status = "", console.BAD_DATA
     elif unread is not None and last.version > current.version:

@@ -148,6 +148,24 @@ def test_a_region_whose_missing_epoch_no_peer_has_is_named_until_a_floor_skips_i
     assert both.west.newest()["seq"] == 4
 
 
+def test_a_peer_that_gets_no_epoch_because_of_two_histories_is_not_called_ok(both):
+    both.issue()
+    behind = both.only(both.servers[:1])
+    both.west.issue("--reason", "west")
+    with behind.read_only():
+        both.east.issue("--reason", "east")
+        both.east.issue()
+    peers = json.loads(both.run("peers", "repair", "-o", "json").stdout)["peers"]
+    assert "two histories" in peers[behind.names[0]]
+
+
+def test_one_peer_with_a_foreign_trust_document_does_not_prevent_an_epoch(both):
+    both.issue()
+    both.servers[0].do("SET", redis_keys.trust_key("test", 1), builders.trust_bytes())
+    result = both.issue()
+    assert (result.exit_code, "has another trust version 1" in result.stdout) == (0, True)
+
+
 def test_files_that_miss_a_region_fail_and_the_advice_completes_them(both):
     with both.west.cut_off():
         result = both.run("policy", "publish", both.folder / "policy.json")

@@ -4,9 +4,14 @@ import pytest
 
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests.cli.regions.two_regions import HALTS, HEAD, assert_unreached
+from tests.cli.regions.two_regions import HALTS, HEAD, Regions, assert_unreached
 
 pytestmark = pytest.mark.redis
+
+
+@pytest.fixture
+def both(make_valkey, tmp_path):
+    return Regions(tmp_path, [make_valkey() for _ in range(6)])
 
 
 def signed_draft(operator, name, *words):
