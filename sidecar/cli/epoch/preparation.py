@@ -10,6 +10,7 @@
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import (
     epoch_checks,
     epoch_diff,
@@ -110,7 +111,11 @@ async def prepare(
     plan = _complete_removals(before, plan)
     epoch_checks.check_beat_interval(plan, beats)
     changes, loosened = _compare(before.plan, plan)
-    warnings += _warn_of_observing(plan) + divergence_warnings(plan.max_diverged, plan.instances)
+    warnings += [
+        *await _check_room(peers, before, plan, request),
+        *_warn_of_observing(plan),
+        *divergence_warnings(plan.max_diverged, plan.instances),
+    ]
     dates.check_end(reading, plan.life_ms)
     key_ids: list[str] = []
     if signers is not None:
@@ -128,6 +133,19 @@ async def prepare(
     return Prepared(
         before, plan, changes, preview, warnings, replaces_other, loosened, compared.left_out
     )
+
+
+async def _check_room(
+    peers: Sequence[Peer], before: NewestEpoch, plan: EpochPlan, request: Request
+) -> list[str]:
+    """Refuse an epoch with new files if room is short; with --force, return a warning."""
+    known = () if before.plan is None else before.plan.blobs
+    if request.signed_before or set(plan.blobs) <= set(known):
+        return []
+    problem = await peer_usage.check_room(peers, before.trust, limits.USED_BY_BLOBS)
+    if problem and not request.force:
+        raise CeremonyError(f"nothing was signed: {problem}; if the change is urgent, use --force")
+    return [problem] if problem else []
 
 
 def _compare(before: EpochPlan | None, plan: EpochPlan) -> tuple[list[Change], list[Loosening]]:

@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 
 from sidecar import clock
+from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.authority.signing.object_signer import CeremonyError, list_removals
 from sidecar.authority.signing.peer_failures import advise
@@ -57,13 +58,16 @@ def publish(
     activate them with `epochgate epoch issue`. It is safe to repeat the command.
 
     Exit status 75: the command was given the peers of several regions, and the files may not have
-    reached one of them. 69: too few peers stored the files.
+    reached one of them. 69: too few peers stored the files. 65: the memory of the peers or the
+    state folder of an authority is nearly full.
     """
     built = _build(files)
     to = options.resolve()
 
     async def job(peers: Sequence[Peer]) -> tuple[Trust, dict[str, str], list[str], Preview | None]:
         under = await peer_objects.find_newest_trust(peers, to.trust, clock.now().wall)
+        if problem := await peer_usage.check_room(peers, under, limits.USED_BY_BLOBS):
+            raise CeremonyError(f"nothing was published: {problem}")
         lines = peer_objects.blob_commands(under, [raw for _, _, raw in built])
         results = await peer_objects.publish(peers, lines)
         stored, by_kind = peer_objects.answering(peers, results), {k: raw for _, k, raw in built}
