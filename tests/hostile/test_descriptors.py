@@ -84,11 +84,21 @@ def opened(pid: int) -> list[int]:
     return [int(path.name) for path in Path(f"/proc/{pid}/fd").iterdir()]
 
 
+def targets(pid: int) -> dict[int, str]:
+    """Return what each descriptor of the process refers to."""
+    found = {}
+    for number in opened(pid):
+        with suppress(FileNotFoundError):  # it was closed meanwhile
+            found[number] = str(Path(f"/proc/{pid}/fd/{number}").readlink())
+    return found
+
+
 def cpu_ticks(pid: int) -> int:
     stat = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return int(stat[11]) + int(stat[12])
 
 
+@pytest.mark.trust(ttl_ms=10_000)
 async def test_a_flood_never_uses_the_last_file_descriptor(
     limited: World, idle: Callable[[], None]
 ) -> None:
@@ -107,6 +117,7 @@ async def test_a_flood_never_uses_the_last_file_descriptor(
     assert not any("Too many open files" in line for line in world.sidecar.lines())
 
 
+@pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [256], indirect=True)
 async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
     limited: World,
@@ -125,6 +136,7 @@ async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
             assert b"200" in await answer(good)
 
 
+@pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [700], indirect=True)
 async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: World) -> None:
     """Each client has its connection, one to the service from its first request, and a file."""
@@ -133,12 +145,10 @@ async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: 
     world.hand.put_epoch(canonical.encode(body), world.routes)
     await world.open()
     (lowered,) = [fact for fact in world.sidecar.facts() if fact["event"] == "connections_lowered"]
-    count, fds = lowered["to"] - 2, Path(f"/proc/{world.sidecar.pid}/fd")
+    count = lowered["to"] - 2
 
     def files() -> int:
-        with suppress(FileNotFoundError):  # a descriptor was closed meanwhile
-            return sum(str(one.readlink()).endswith("(deleted)") for one in fds.iterdir())
-        return 0
+        return sum(name.endswith("(deleted)") for name in targets(world.sidecar.pid).values())
 
     async with AsyncExitStack() as stack, asyncio.timeout(LIMIT_S):
         clients = [await stack.enter_async_context(connected(world)) for _ in range(count)]
@@ -168,18 +178,22 @@ async def test_without_free_descriptors_requests_are_denied_without_a_busy_loop(
         async with asyncio.timeout(LIMIT_S):  # coverage tools hold some descriptors, too
             while not (await world.state())["runtime"].get("code_sha256"):
                 await asyncio.sleep(0.01)
-        last = min(max(opened(pid)) for _ in range(20))
+        # The event loop needs its spare descriptor to refuse connections. Those below it stay open.
+        last = max(number for number, name in targets(pid).items() if name in ("/", os.devnull))
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (last + 1, before[1]))
         for _ in range(FLOOD):
             idle()
-        await world.until(503)
+        async with asyncio.timeout(LIMIT_S):
+            while b"503" not in await answer(good):
+                idle()  # takes a descriptor that has become free meanwhile
+                await asyncio.sleep(0.05)
         lines, spins = len(world.sidecar.lines()), True
         async with asyncio.timeout(LIMIT_S):
             while spins:  # the flood itself takes time, but a busy loop would never become calm
                 ticks, began = cpu_ticks(pid), time.monotonic()
                 for _ in range(5):
                     assert b"503" in await answer(good)
-                    assert "EG406" in (await world.state())["causes"]
+                    assert not (await world.state())["holds"]
                     await asyncio.sleep(0.1)
                 spent, took_s = cpu_ticks(pid) - ticks, time.monotonic() - began
                 spins = spent >= took_s * TICKS_PER_S / 2
