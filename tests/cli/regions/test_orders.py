@@ -108,3 +108,13 @@ def test_a_repair_that_misses_a_peer_says_so(both):
     result = both.run("peers", "repair")
     assert (result.exit_code, both.names[-1] in result.stderr) == (INCOMPLETE, True)
     assert both.only(both.servers[:-1]).on_peers("HLEN", HALTS) == [1] * 5
+
+
+def test_a_region_that_missed_a_clear_and_its_compaction_catches_up(both):
+    for scope in ("model:one", "model:two"):
+        both.east.clear(halt_id(both.halt(scope)))
+    assert both.east.clear("--compact").exit_code == 0
+    assert sorted(both.west.in_force()) == ["one", "two"]
+    assert both.run("peers", "repair").exit_code == 0
+    assert both.east.in_force() == both.west.in_force() == []
+    assert both.run("check", "--only", "regions").exit_code == 0

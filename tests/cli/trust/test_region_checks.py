@@ -33,7 +33,7 @@ def test_a_document_brings_the_earlier_versions_and_what_its_floors_name(both):
     both.issue()
     both.east.run("trust", "publish", signed_draft(both.east, "2.json"))
     both.east.issue()
-    both.east.halt("drill")
+    both.east.halt("model:big")
     assert both.run("trust", "publish", signed_draft(both, "3.json")).exit_code == 0
     assert all(documents(both, 2))
     assert len(set(both.on_peers("GET", HEAD))) == 1
