@@ -25,7 +25,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
 # Suites that take minutes: `make campaigns`, not `make test`.
-CAMPAIGNS := tests/chaos tests/evidence tests/late tests/latency tests/peers tests/upgrade \
+CAMPAIGNS := tests/chaos tests/decade tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
   tests/services tests/benchmarks/test_smoke.py tests/drills/test_drills.py \
   tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
@@ -48,7 +48,7 @@ COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/
   tests/core/follower
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
-  simulate-long model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
+  simulate-long decade model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
   clients first-minute kubernetes plain image breakages latency lock programs venv clean
 
 help: ## list the targets
@@ -114,6 +114,9 @@ simulate: $(READY) ## run the protocol in simulation; SEED=n replays one seed (O
 
 simulate-long: $(READY) ## the same, many times, on all cores (COUNT=20000 OPTIONS="peers=5")
 	@$(PY) -m tests.simulation --count $(or $(COUNT),20000) --jobs 0 $(OPTIONS)
+
+decade: $(READY) ## run a domain for ten years with a clock that skips; what grows (ARGS="--years 2 --drills 1")
+	@$(PY) -m tests.decade $(ARGS)
 
 model: $(READY) ## visit every state of the protocol's models (needs spin; NAME=lease or NAME=lease/pause)
 	@$(PY) -m tests.model $(NAME) $(ARGS)
