@@ -38,6 +38,7 @@ SIZES = {
     "an epoch": epoch.MAX_BYTES,
     "a beat": beat.MAX_BYTES,
     "a halt or a clear": halt.MAX_BYTES,
+    "a compaction of ended halts": halt.COMPACTION_MAX_BYTES,
     "the report of a sidecar": report.MAX_BYTES,
     "a checkpoint": note.MAX_BYTES,
     "an audit record": record.MAX_BYTES,
@@ -92,5 +93,7 @@ def test_the_table_of_what_grows_has_the_limits_of_the_code():
         f"| at most {limits.GOVERNANCE_RECORDS_MAX:,} records |",
         f"| at most {witness_store.LOGS_MAX:,} logs",
         f"| the newest {state.DOCUMENTS_MAX:,} |",
+        f"| at most {halt.ORDERS_MAX:,} on a peer |",
+        f"| the newest {halt.ENDED_HALTS_MAX:,} of halts, and {halt.ENDED_QUARANTINES_MAX} of",
     ):
         assert words in page

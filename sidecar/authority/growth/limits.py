@@ -32,7 +32,6 @@ class Limit(StrEnum):
 
 
 USED_BY_BLOBS = (Limit.PEER_MEMORY, Limit.STATE_BYTES, Limit.STATE_FILES)
-USED_BY_DRILLS = (*USED_BY_BLOBS, Limit.GOVERNANCE_LOG)  # orders have `halt.DRILLS_REFUSED_AT`
 
 _ENLARGE = "enlarge the volume of the authority's state folder"
 ADVICE = {

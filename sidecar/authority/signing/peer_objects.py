@@ -37,7 +37,7 @@ from sidecar.core.reason import ProtocolError
 
 P = TypeVar("P", bound=PeerLike)
 
-READ_MAX_BYTES = 4 * 1024 * 1024
+READ_MAX_BYTES = halt.REPLY_MAX_BYTES
 TRUST_BATCH = 32  # trust documents in one read; a halt may wait for all that follow the file
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
 

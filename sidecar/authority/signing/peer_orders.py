@@ -82,11 +82,14 @@ async def _read_chain(
 ) -> list[Trust]:
     """Return the documents up to `newest`, oldest first, as far back as they can be found."""
     keys = tuple(redis_keys.trust_key(pinned.domain, n) for n in range(1, newest.version))
-    known = {pinned.sha256: pinned}
-    for raw in (await peer_objects.read_unverified(peers, keys))[0]:
-        with suppress(ProtocolError):
-            document = trust_document.parse(raw, now)
-            known.setdefault(document.sha256, document)
+    known, size = {pinned.sha256: pinned}, peer_objects.TRUST_BATCH
+    for start in range(0, len(keys), size):
+        raws, results = await peer_objects.read_unverified(peers, keys[start : start + size])
+        peers = peer_objects.answering(peers, results)
+        for raw in raws:
+            with suppress(ProtocolError):
+                document = trust_document.parse(raw, now)
+                known.setdefault(document.sha256, document)
     chain = [newest]
     while previous := known.get(chain[0].body.prev_sha256 or ""):
         chain.insert(0, previous)

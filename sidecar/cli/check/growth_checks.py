@@ -14,9 +14,7 @@ def growth(deployment: Deployment) -> Iterator[Finding]:
     high = [one for one in usages if one.share >= limits.WARNING_SHARE]
     for one in high:
         advice = limits.ADVICE[one.limit]
-        text = str(one)
-        if one.limit in limits.USED_BY_DRILLS:
-            text += f"; from {limits.REFUSAL_SHARE * 100:.0f} % on, `halt-check` is refused"
+        text = f"{one}; from {limits.REFUSAL_SHARE * 100:.0f} % on, `halt-check` is refused"
         yield Finding("warning", text, f"{advice[0].upper()}{advice[1:]}.")
     if not usages:
         yield Finding("skipped", "no peer shows its usage to this account")

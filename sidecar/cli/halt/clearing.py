@@ -74,7 +74,7 @@ def clear_halt(
     delivery.print_delivery("clear", reach, results, output, fields)
     if undo and output != "json":
         console.print_text("To undo this, halt again:", f"  {undo}", err=True)
-    compacting.compact_if_full(target, found, request.requested_by, keys)
+    compacting.compact_if_due(target, found, request.requested_by, keys)
     _warn_of_other_halts(others, members)
     reach.check("clear", "whose sidecars may stay closed")
 

@@ -137,8 +137,8 @@ def clear(
     with --quarantine, the command clears all that have the same cause, in the whole fleet. With
     --quarantine, it exits with status 1 if a sidecar is still quarantined 5 seconds later.
 
-    Ended halts stay on the peers until --compact replaces them. If the peers hold 512 orders, each
-    clear does that as well.
+    Ended halts stay on the peers until --compact replaces them. From 128 clears or 1,024 orders on,
+    a clear does that as well, unless a running process is too old.
 
     The trust document sets how many resume keys must sign. Repeat --key for each of these keys.
 

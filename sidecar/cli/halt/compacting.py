@@ -28,16 +28,6 @@ DELETION_S = 5.0  # the longest wait for the next orders to leave a peer
 POLL_S = 0.1
 
 
-def warn_of_many_orders(count: int) -> None:
-    """Print a warning if a peer holds half as many orders as it should at most."""
-    if count >= halt.ORDERS_MAX // 2:
-        console.print_text(
-            f"warning: a peer holds {count} halts, clears and drills, and should hold at most "
-            f"{halt.ORDERS_MAX}; to replace the ended ones, run: epochgate clear --compact",
-            err=True,
-        )
-
-
 def compact(
     target: PeerTarget, request: OrderRequest, keys: Sequence[Signer], output: str, *, force: bool
 ) -> None:
@@ -75,23 +65,23 @@ def compact(
         )
 
 
-def compact_if_full(target: PeerTarget, found: PeerOrders, by: str, keys: Sequence[Signer]) -> None:
-    """After a clear, use its keys for a compaction if there are `ORDERS_MAX` orders."""
+def compact_if_due(target: PeerTarget, found: PeerOrders, by: str, keys: Sequence[Signer]) -> None:
+    """After a clear, use its keys for a compaction if many orders have piled up."""
+    if not compaction.is_due(found.orders):
+        return
     count = len(found.orders.orders)
-    if count >= halt.ORDERS_MAX:
-        request = OrderRequest(f"{count} orders", requested_by=by)
-        try:
-            _, _, results = target.run(lambda peers: _publish(peers, target, request, keys))
-        except CliError as error:
-            console.print_text(f"warning: {error.message}", err=True)
-        else:
-            if peer_objects.OK in results.values():
-                note = (
-                    f"The peers held {count} orders, so a compaction now replaces the ended ones."
-                )
-                console.print_text(note, err=True)
-                return
-    warn_of_many_orders(count)
+    request = OrderRequest(f"{count} orders", requested_by=by)
+    try:
+        _, _, results = target.run(lambda peers: _publish(peers, target, request, keys))
+    except CliError as error:
+        console.print_text(f"warning: the peers hold {count} orders; {error.message}", err=True)
+        return
+    if peer_objects.OK in results.values():
+        console.print_text(
+            f"The peers held {count} orders, so a compaction now replaces the ended ones. Versions "
+            "before 0.4.0 cannot read it.",
+            err=True,
+        )
 
 
 async def _publish(
@@ -113,7 +103,7 @@ async def _publish(
     if too_old and not force:
         raise CliError(
             f"clear: no compaction was signed, because {too_old[0]}. Upgrade them first. With "
-            "--force, older sidecars deny all requests until they are upgraded",
+            "--compact --force, older sidecars deny all requests until they are upgraded",
             console.BAD_DATA,
         )
     named = (beat.body.halts.seq for beat in await peer_objects.read_beats(answering, trust, now))

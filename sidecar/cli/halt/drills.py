@@ -4,14 +4,13 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from sidecar import clock
+from sidecar.authority.growth import peer_usage
+from sidecar.authority.growth.limits import Limit
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
-from sidecar.authority.signing.peer_orders import count_orders
 from sidecar.cli.epoch.versions import find_old_readers
 from sidecar.cli.fleet_status import reports
-from sidecar.cli.halt.compacting import warn_of_many_orders
 from sidecar.core import readable
 from sidecar.core.issuer.fleet import Member
-from sidecar.core.objects import halt
 from sidecar.core.objects.trust import Trust
 from sidecar.sync.redis_client import Peer
 
@@ -28,17 +27,11 @@ async def prepare_drill(
         members: All instances that report, or None if they have not been read.
 
     Raises:
-        CeremonyError: the peers hold too many orders.
+        CeremonyError: the peers or an authority are nearly full.
     """
     now = clock.now().wall
-    count = max((await count_orders(peers, trust.domain)).values(), default=0)
-    if count >= halt.DRILLS_REFUSED_AT:
-        raise CeremonyError(
-            f"no drill was signed, because a peer holds {count} orders and the remaining room is "
-            "kept for real halts, which still work; to make room, upgrade all processes and run: "
-            "epochgate clear --compact"
-        )
-    warn_of_many_orders(count)
+    if problem := await peer_usage.check_room(peers, trust, tuple(Limit)):
+        raise CeremonyError(f"no drill was signed: {problem}")
     if members is None:
         members = await reports.read_instances(peers, trust, now)
     too_old = await find_old_readers(peers, trust, [readable.TRANSIENT_DRILLS], members, now)

@@ -11,7 +11,6 @@ import click
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.order_delivery import publish_order
@@ -65,10 +64,10 @@ def halt_check(
     --timeout expires first, the command lists the sidecars that have not answered and exits with
     status 124.
 
-    Authorities record the drill, and delete it from the peers after five minutes. While a running
-    process is older than version 0.4.0, the drill stays until `epochgate clear --compact`. If a
-    peer holds 2,048 orders, the command signs nothing and exits with status 65. It does the same if
-    the memory of the peers, or the state folder or governance log of an authority, is nearly full.
+    Authorities record the drill, and delete it from the peers after about five minutes. While a
+    running process is older than version 0.4.0, the drill stays until `epochgate clear --compact`.
+
+    Exit status 65: the peers or an authority are nearly full, and the rest is kept for real halts.
 
     Exit status 75: the command was given the peers of several regions, and the drill may not have
     reached one of them.
@@ -92,8 +91,6 @@ def halt_check(
             await _warn_of_silent_service(peers, trust.domain, service)
         challenge = _fresh_challenge()
         answering = [peer for peer in peers if peer.id not in watch.failures]
-        if problem := await peer_usage.check_room(answering, trust, limits.USED_BY_DRILLS):
-            raise CeremonyError(f"no drill was signed: {problem}")
         request = _drill(challenge, service)
         request = await prepare_drill(answering, trust, request, None if service else members)
         order = object_signer.make_order(trust, _fresh_challenge(), request, signers, now.wall)

@@ -384,7 +384,8 @@ def _orders(change: Change, view: FleetView) -> Iterator[Effect]:
         keys = change.name(sorted({key for one in sealed for key, _ in one.signatures}))
         yield Effect(
             f"{len(retired)} halts or clears lack signatures under version {after.version}, so "
-            "sidecars that start with it would deny all requests (EG907); revoke the keys that "
+            "sidecars that start with it deny all requests (EG907) if they are older than 0.4.0, "
+            "or if the peers lack the earlier versions; revoke the keys that "
             f"signed them ({keys}), and clear those halts again with other keys"
         )
     readable = count_readable(view.orders.orders, after, now)

@@ -17,7 +17,9 @@ from sidecar.core.issuer.peer_view import PeerView
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.peers import redis_keys
 
-DRILL_MS = 300_000
+# No whole number of minutes. If a deletion met the next drill of a schedule, the number of orders
+# would stay the same, and a sidecar that got no hint would not read that drill.
+DRILL_MS = 320_000
 RETRY_MS = 10_000
 FIELDS_MAX = 512  # deleted for one beat
 

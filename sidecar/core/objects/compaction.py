@@ -13,6 +13,14 @@ from collections.abc import Iterable
 from sidecar.core.objects import halt
 from sidecar.core.objects.halt import Compaction, OrderSet
 
+DUE_AT = 128  # clears
+
+
+def is_due(orders: OrderSet) -> bool:
+    """Return whether so many orders have piled up that the next clear should compact them."""
+    clears = sum(order.body.clears is not None for order in orders.orders)
+    return clears >= DUE_AT or len(orders.orders) >= halt.ORDERS_MAX // 2
+
 
 def plan(
     valid: OrderSet, trust_version: int, numbers: Iterable[int] = (), void: OrderSet = halt.NO_HALTS

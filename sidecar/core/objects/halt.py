@@ -39,9 +39,8 @@ PAYLOAD_TYPE = "application/vnd.epochgate.halt.v1+json"
 TYPE = "urn:epochgate:halt:v1"
 MAX_BYTES = 4 * 1024  # bytes
 COMPACTION_MAX_BYTES = 64 * 1024  # bytes; enough for the longest lists of IDs
-ORDERS_MAX = 512  # on a peer; commands warn from half of it, and `clear` compacts at this number
-DRILLS_REFUSED_AT = 2048  # orders on a peer; half of what versions before 0.4.0 can read
-# Of a reply with all orders. It is far above `ORDERS_MAX` orders, so that a halt always has room.
+ORDERS_MAX = 2048  # that a peer should hold; half of what versions before 0.4.0 can read
+# Of a reply with all orders. It holds `ORDERS_MAX` of the longest orders, or 16,384 usual ones.
 REPLY_MAX_BYTES = 16 * 1024 * 1024
 DRILLS_KEPT = 16
 RECENT_ORDERS = 8  # among which `OrderSet.contains` looks for those that another set lacks
@@ -196,7 +195,7 @@ def is_void(order: Order, trust: Trust) -> bool:
     return False
 
 
-@lru_cache(maxsize=2 * ORDERS_MAX)  # all orders are checked again whenever one is added
+@lru_cache(maxsize=ORDERS_MAX)  # all orders are checked again whenever one is added
 def _signers(raw: bytes) -> tuple[str, ...]:
     return tuple(key for key, _ in parse_envelope(raw).signatures)
 

@@ -97,7 +97,7 @@ def test_check_warns_at_half_of_a_limit(tmp_path, valkeys, monkeypatch, fill, re
     assert (finding()["result"], remedy in finding()["advice"]) == ("warning", True)
 
 
-@pytest.mark.parametrize(("fill", "remedy"), WAYS[1:])
+@pytest.mark.parametrize(("fill", "remedy"), WAYS)
 def test_a_drill_is_refused_before_a_halt_fails(tmp_path, valkeys, fill, remedy):
     fleet = make_fleet(tmp_path, valkeys)
     signed = (*fleet.peers(), *fleet.keys(Role.HALT, 1))

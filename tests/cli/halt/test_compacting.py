@@ -5,7 +5,7 @@ import pytest
 from sidecar import __version__
 from sidecar.cli.halt import compacting
 from sidecar.cli.output.console import BAD_DATA, INCOMPLETE, UNAVAILABLE, USAGE
-from sidecar.core.objects import halt
+from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from tests import builders
@@ -101,11 +101,20 @@ def test_a_drill_is_transient_only_if_each_sidecar_can_read_that(fleet, build, i
     assert (len(held(fleet).orders), len(held(fleet).with_drills)) == (is_counted, 1)
 
 
-def test_drills_warn_and_are_then_refused_while_a_halt_is_still_stored(fleet):
-    fill(fleet, halt.ORDERS_MAX // 2)
-    assert "clear --compact" in stop(fleet, "--scope", "drill").stderr
-    fill(fleet, halt.DRILLS_REFUSED_AT)
-    check = fleet.run("halt-check", *fleet.peers(), *fleet.keys(Role.HALT, 1))
-    assert (check.exit_code, stop(fleet, "--scope", "drill").exit_code) == (BAD_DATA, BAD_DATA)
-    assert stop(fleet).exit_code == 0
-    assert fleet.servers[0].do("HLEN", HALTS) == halt.DRILLS_REFUSED_AT + 2
+def test_a_drill_of_the_halt_command_is_refused_near_the_limit_and_a_halt_is_not(fleet):
+    fill(fleet, halt.ORDERS_MAX)
+    assert (stop(fleet, "--scope", "drill").exit_code, stop(fleet).exit_code) == (BAD_DATA, 0)
+    assert fleet.servers[0].do("HLEN", HALTS) == halt.ORDERS_MAX + 1
+
+
+@pytest.mark.parametrize(("build", "is_compacted"), [(__version__, True), ("0.3.0", False)])
+def test_a_clear_compacts_when_that_is_due_and_all_can_read_it(
+    fleet, monkeypatch, build, is_compacted
+):
+    monkeypatch.setattr(compaction, "DUE_AT", 2)
+    report(fleet, build)
+    for _ in range(2):
+        end_a_halt(fleet)
+    assert held(fleet).compacted_by is None
+    end_a_halt(fleet)
+    assert len(held(fleet).orders) == (1 if is_compacted else 6)
