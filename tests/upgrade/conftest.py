@@ -1,23 +1,57 @@
-"""Fixtures that run the first release together with the current code."""
+"""Fixtures that run earlier releases together with the current code."""
+
+import compileall
+import functools
+from contextlib import closing
 
 import pytest
 
+from tests.drills.harness.runner import start_forks
 from tests.upgrade.fleet import RollingFleet
-from tests.upgrade.releases import FIRST, released
+from tests.upgrade.operated_fleet import OperatedFleet
+from tests.upgrade.releases import FIRST, VERSIONS, released
 
 
 @pytest.fixture(scope="session")
-def first(tmp_path_factory):
+def unpack(tmp_path_factory):
+    """Return a function that unpacks each release once."""
+
+    @functools.cache
+    def run(commit):
+        release = released(commit, tmp_path_factory.mktemp("releases"))
+        # With PYTHONDONTWRITEBYTECODE, each of its commands would compile its modules again.
+        compileall.compile_dir(release.folder, quiet=2)
+        return release
+
+    return run
+
+
+@pytest.fixture(scope="session")
+def first(unpack):
     """Return the first release."""
-    return released(FIRST, tmp_path_factory.mktemp("releases"))
+    return unpack(FIRST)
+
+
+@pytest.fixture(scope="session", params=VERSIONS)
+def earlier(request, unpack):
+    """Return each earlier release in turn."""
+    return unpack(request.param)
 
 
 @pytest.fixture
-async def fleet(first, tmp_path):
-    """Run a fleet that the first release has set up."""
-    fleet = RollingFleet(tmp_path, first)
+async def fleet(earlier, tmp_path):
+    """Run a fleet that an earlier release has set up."""
+    fleet = RollingFleet(tmp_path, earlier)
     try:
         await fleet.start()
         yield fleet
     finally:
         await fleet.close()
+
+
+@pytest.fixture
+def operated(earlier, tmp_path):
+    """Run a fleet of an earlier release without load, with one authority and one sidecar."""
+    with closing(start_forks()) as forks, closing(OperatedFleet(tmp_path, forks)) as fleet:
+        fleet.set_up(earlier)
+        yield fleet

@@ -12,6 +12,8 @@ import pytest
 from tests.paths import ROOT
 
 FIRST = "3ee06c2"  # the first release, whose data and settings every later one reads
+SECOND = "5ccfc1f9"
+VERSIONS = {FIRST: "0.1.0", SECOND: "0.3.0"}  # of all releases
 TIMEOUT_S = 60
 
 

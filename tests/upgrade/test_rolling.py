@@ -14,17 +14,17 @@ async def replace_all(fleet, members, release):
         await fleet.replace(member, release)
 
 
-async def test_no_request_is_denied_while_a_fleet_is_upgraded_and_downgraded(fleet, first):
+async def test_no_request_is_denied_while_a_fleet_is_upgraded_and_downgraded(fleet, earlier):
     """Both orders are tested, so that each old process works with each new one."""
     await replace_all(fleet, fleet.authorities, CURRENT)
-    await fleet.expect_control(first)
+    await fleet.expect_control(earlier)
     await replace_all(fleet, fleet.sidecars, CURRENT)
     await fleet.issue(CURRENT, "--keep")
     await fleet.expect_control(CURRENT)
     assert {sidecar.release.name for sidecar in fleet.sidecars} == {"current"}
-    await replace_all(fleet, fleet.authorities, first)
+    await replace_all(fleet, fleet.authorities, earlier)
     await fleet.expect_control(CURRENT)  # the last short beats are still on the peers
-    await replace_all(fleet, fleet.sidecars, first)
+    await replace_all(fleet, fleet.sidecars, earlier)
     await fleet.load.stop()
     total = sum(fleet.load.answers.values())
     assert fleet.load.answers == {"200": total}
@@ -32,7 +32,7 @@ async def test_no_request_is_denied_while_a_fleet_is_upgraded_and_downgraded(fle
 
     for sidecar in fleet.sidecars:
         await sidecar.end()
-        for release in (first, CURRENT):
+        for release in (earlier, CURRENT):
             output = await fleet.run(
                 release, "audit", "verify", f"{sidecar.name}/audit", "-o", "json"
             )

@@ -1,4 +1,4 @@
-"""Each field that the first release would refuse is listed in `core/readable.py`."""
+"""Each field that an earlier release would refuse is listed in `core/readable.py`."""
 
 import json
 import subprocess
@@ -8,7 +8,7 @@ import pytest
 from msgspec import inspect
 
 from sidecar.core.objects import beat, epoch, halt, report, trust
-from sidecar.core.readable import FEATURES
+from sidecar.core.readable import FEATURES, can_read
 from sidecar.core.rules import policy, profile, routes
 from tests.upgrade import releases, signed_fields
 
@@ -25,19 +25,19 @@ SIGNED = {
 
 
 @pytest.fixture(scope="module")
-def first_objects(tmp_path_factory):
-    first = releases.released(releases.FIRST, tmp_path_factory.mktemp("releases"))
+def old_objects(earlier):
     done = subprocess.run(
         [sys.executable, signed_fields.__file__],
-        env=first.environment, capture_output=True, check=True,
+        env=earlier.environment, capture_output=True, check=True,
     )  # fmt: skip
     return [set(map(tuple, paths)) for paths in json.loads(done.stdout)]
 
 
 @pytest.mark.parametrize("object_type", SIGNED)
-def test_the_new_fields_of_a_signed_object_are_its_features(object_type, first_objects):
+def test_the_new_fields_of_a_signed_object_are_its_features(object_type, earlier, old_objects):
     paths = set(signed_fields.field_paths(inspect.type_info(SIGNED[object_type])))
     # Classes have been renamed since, so the old one is found by its fields.
-    new = paths - max(first_objects, key=lambda old: len(old & paths))
+    new = paths - max(old_objects, key=lambda old: len(old & paths))
     outermost = {path for path in new if not any(path[:end] in new for end in range(len(path)))}
-    assert outermost == {one.path for one in FEATURES if one.object_type == object_type}
+    unreadable = [one for one in FEATURES if not can_read(releases.VERSIONS[earlier.name], one)]
+    assert outermost == {one.path for one in unreadable if one.object_type == object_type}
