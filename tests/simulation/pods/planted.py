@@ -29,7 +29,7 @@ PLANTED_IN_PODS = (
         (fleet_leaves.open_group, " if is_included else ()", ""),
     ], "N3", {**OWN_KEYS, "liars": 3, "lie": "cover", "attack_every_ms": 50}, 4),
     Planted("first_name_stays", "A copy of an old report hides the pod that made it.", [
-        (PodReads._bind, "first is not None and self._is_confirmed(first.keys, member)",
+        (PodReads._bind, "first is not None and self._is_confirmed(first.keys, member.report)",
          "first is not None"),
     ], "P3", REPLAY),
     Planted("older_report_wins", "The copy of an old report stays in the row of a pod.", [

@@ -28,6 +28,7 @@ class KnownPod:
         changed_at: Boot time of the read in which that entry was new.
         read_at: Boot time of the latest read of the entry.
         checked_at: The same for the report.
+        is_proven: Whether a report of the instance confirmed the name when it became known.
         is_due: Whether the report has to be read, because the entry names an unknown one.
         get_entry: The command that reads the entry.
     """
@@ -39,6 +40,7 @@ class KnownPod:
     changed_at: BootNs
     read_at: BootNs
     checked_at: BootNs
+    is_proven: bool = False
     is_due: bool = False
     get_entry: WriteCommand = field(init=False)
 

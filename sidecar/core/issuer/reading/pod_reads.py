@@ -12,6 +12,8 @@ Rules:
 * If an instance has two names, the one that its report confirms counts (`name_proof.py`). If it
   confirms neither, the first one stays until it is silent, or until the other one brings a newer
   report. So a copy displaces nobody.
+* The report under a name can confirm it too, even if it is not the newest by its date. Otherwise a
+  copy could keep an ended process alive, and hide a new one whose clock was set back.
 * Invalid reports and those of instances that have ended are removed. Checkpoints are left to
   expire, because their pod may come back.
 """
@@ -261,16 +263,18 @@ class PodReads:
         self, keys: PodKeys, report: Report, member: Member, entry: bytes, now: BootNs
     ) -> None:
         life, first = member.life, self.known.by_instance.get(member.key_id)
-        if first is not None and self._is_confirmed(first.keys, member):
+        if first is not None and self._is_confirmed(first.keys, member.report):
             self._postpone(keys)
             return
-        if first is not None and not self._is_confirmed(keys, member):
+        is_proven = self._is_confirmed(keys, member.report) or self._is_confirmed(keys, report)
+        if first is not None and not is_proven:
             is_outdated = first.read_at == self._began and not first.entry.startswith(life.hint)
+            is_outdated = is_outdated and not first.is_proven
             if not (self.is_silent(first) or (is_outdated and report == member.report)):
                 return  # the name may be the pod's own, so the next pass tries it again
-        self.known.add(KnownPod(keys, member.key_id, life, entry, now, now, now))
+        self.known.add(KnownPod(keys, member.key_id, life, entry, now, now, now, is_proven))
         if entry and (first is not None or not life.entry):
             life.entry = entry
 
-    def _is_confirmed(self, keys: PodKeys, member: Member) -> bool:
-        return name_proof.counter_name(self._peer, keys) in member.report.body.counters
+    def _is_confirmed(self, keys: PodKeys, report: Report) -> bool:
+        return name_proof.counter_name(self._peer, keys) in report.body.counters
