@@ -24,11 +24,16 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.fleet_leaves import NONCE_BYTES
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import high_water_marks
-from sidecar.core.reason import ProtocolError
+from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.signer import sign
 from tests import builders
 from tests.simulation import checkers, fresh, succession
+from tests.simulation.catching_up.checkers import (
+    c3_the_epoch_was_not_dropped,
+    c4_a_whole_chain_is_accepted,
+    find_sidecar_difference,
+)
 from tests.simulation.clocks import WILD_NS, NodeClocks
 from tests.simulation.look import Look
 from tests.simulation.machine import Machine
@@ -67,6 +72,7 @@ class SimulatedSidecar(Machine):
     """A sidecar on its own machine.
 
     Attributes:
+        trust_file: The trust document that its next process starts with.
         promise: Told of every answer.
         tally: Decisions on requests of clients, by reason code or `permit`.
         conflicts: What it told about contradictions.
@@ -89,7 +95,7 @@ class SimulatedSidecar(Machine):
         self.seen = Seen()
         self._key = builders.instance_key(number)
         self.instance = report.instance_name("model", self._key.key_id)
-        self._pinned = truth.trust
+        self.trust_file = truth.trust
         self._hinted: dict[PeerId, int] = {}
         self.promise = promise
         self.tally: Counter[str] = Counter()
@@ -122,7 +128,7 @@ class SimulatedSidecar(Machine):
         self._when_it_runs(self._start)
 
     def _start(self) -> None:
-        pinned = self._pinned
+        pinned = self.trust_file
         try:
             stored = None if self.disk is None else read_marks(self.disk, pinned.domain)
             trust = high_water_marks.trust_in_force(stored, pinned, self.clocks.now().wall)
@@ -131,6 +137,8 @@ class SimulatedSidecar(Machine):
             return
         checkers.s8_torn_is_never_whole(self)
         self._life += 1
+        for version in range(self.seen.version, trust.version):  # which the last process missed
+            self.seen.adopted(self._truth.trusts[version], self._truth.trusts[version + 1], -1)
         self.seen.restarted(stored, (self.name, self._life), trust)
         self.up = True
         self._uncounted = {}
@@ -140,6 +148,8 @@ class SimulatedSidecar(Machine):
         }
         self._gate = Gate()
         self._follower = make_follower(trust, self._named(self._setting), stored)
+        if (mark := self._follower._state.epoch) is not None:
+            c3_the_epoch_was_not_dropped(self._truth, self.name, trust.version, mark.sha256)
         self.troubled_ns = self._world.now_ns
         self._say(f"starts, {'first boot' if stored is None else _told(stored)}")
         self._publish(self._follower.snapshot)
@@ -157,6 +167,7 @@ class SimulatedSidecar(Machine):
             if kind == report.PAYLOAD_TYPE:
                 made = Made(process, self.instance, self._world.now_ns, self.clocks.now())
                 self._truth.report_signed(payload, raw, self._drawn, made)
+                self.seen.first_report = self.seen.first_report or made
             return raw
 
         boot_id = self._world.rng.randbytes(16).hex()
@@ -204,9 +215,18 @@ class SimulatedSidecar(Machine):
         """Deny all requests because of corrupt state, until operators replace the machine."""
         checkers.s8_refused_as_corrupt(self, error)
         self._say(f"cannot start: {error}")
-        self.disk, self.torn, self.seen = None, False, Seen()
-        self._pinned = self._truth.trust
+        self.replace_machine(self._truth.trust)
         self._world.after(self._scenario.ttl_ms * NS_PER_MS, self.start)
+
+    def replace_machine(self, trust_file: Trust) -> None:
+        """Give the next process an empty disk and a trust document."""
+        self.disk, self.torn, self.seen = None, False, Seen()
+        self.trust_file = trust_file
+
+    def revive(self) -> None:
+        """Start the process that operators have stopped."""
+        self.stopped = False
+        self.start()
 
     def crash(self) -> None:
         """Kill the process, and start another one later."""
@@ -251,6 +271,7 @@ class SimulatedSidecar(Machine):
             case ev.RoundEnded():
                 faults = ",".join(reason.code for reason in command.faults)
                 self._say(f"round {command.round} {command.outcome} {faults}")
+                self._check_chain(is_refused=Reason.EPOCH_CHAIN_BREAK in command.faults)
             case ev.Conflict():
                 self._say(f"tells of a contradiction {command.evidence[:8]}")
                 checkers.s5_evidence_is_genuine(self._look(), command)
@@ -261,6 +282,11 @@ class SimulatedSidecar(Machine):
                 succession.t2_root_signed_it(self._truth, self.name, command.version, sha256)
             case ev.LifecycleTrace():
                 pass
+
+    def _check_chain(self, *, is_refused: bool) -> None:
+        has_no_cause = is_refused and self.promise.can_fetch_all_epochs(self)
+        self.seen.refusals = self.seen.refusals + 1 if has_no_cause else 0
+        c4_a_whole_chain_is_accepted(self._look())
 
     def _set_timer(self, name: str, delay_ms: int, action: Callable[[], None]) -> None:
         self._timers[name] += 1
@@ -366,6 +392,13 @@ class SimulatedSidecar(Machine):
     def keeps_a_wrong_time(self) -> bool:
         """Whether it finds all beats too old because an earlier one was dated ahead."""
         return checkers.keeps_a_wrong_time(self._look())
+
+    def find_difference(self) -> str:
+        """Return how it differs from a sidecar that saw each step, or nothing."""
+        if not self.up:
+            return "does not run"
+        can_be_served = self.promise.can_be_served(self)
+        return find_sidecar_difference(self._look(), self.instance, can_be_served=can_be_served)
 
     def check_recovered(self) -> None:
         """Check that the sidecar has recovered after the calm period."""

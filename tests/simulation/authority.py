@@ -29,12 +29,16 @@ from sidecar.core.issuer.standby.election import SKIP_MAX
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import beat, fleet_leaves, report
 from sidecar.core.objects.trust import Role
+from sidecar.core.peers import redis_keys
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.simulation import checkers
+from tests.simulation.catching_up.archive import Archive
+from tests.simulation.catching_up.checkers import find_difference
 from tests.simulation.clocks import TRUE_EPOCH_NS, WILD_NS, NodeClocks
+from tests.simulation.look import violated
 from tests.simulation.machine import Machine
 from tests.simulation.network import Network
 from tests.simulation.peers import PROOF, SimulatedPeer
@@ -66,12 +70,12 @@ class SimulatedAuthority(Machine):
         super().__init__(name, world, scenario, clocks)
         self.number = number
         self.is_old = number <= scenario.old_authorities and not standby
-        self.stopped = False
         self._writes_short_beats = not self.is_old
         self.signed_ns: list[int] = []  # when this process signed its beats
         self.beat_built: Callable[[SimulatedAuthority], None] = lambda _: None
         self._signer = builders.signer(Role.BEAT, number)
-        self._pinned = truth.trust
+        self.trust_file = truth.trust
+        self._archive = Archive(truth)
         self._network = network
         self._truth = truth
         self._setting = IssuerSetting(
@@ -100,7 +104,7 @@ class SimulatedAuthority(Machine):
             return
         checkers.s8_torn_is_never_whole(self)
         self.troubled_ns = self._world.now_ns
-        trust = state.trust_in_force(self._pinned, stored, self.clocks.now().wall)
+        trust = state.trust_in_force(self.trust_file, stored, self.clocks.now().wall)
         try:
             self._issuer = Issuer(trust, self._setting, stored, self._new_process())
         except ProtocolError as error:
@@ -111,6 +115,17 @@ class SimulatedAuthority(Machine):
         self.fleet._instances_max = self._scenario.instances_max
         self._say(f"starts under trust {trust.version}")
         self._feed(BeatDue())
+        if self._scenario.untidy:
+            self._keep_archive()
+
+    def _keep_archive(self) -> None:
+        current, network = self._issuer.state.epoch, self._network
+        if current is not None:
+            peers = [
+                one for name, one in network.peers.items() if (self.name, name) not in network.cut
+            ]
+            self._archive.keep_up(current, peers)
+        self._later(2 * self._scenario.interval_ms * NS_PER_MS, self._keep_archive)
 
     def _new_process(self) -> Process:
         number = Random(f"{self._scenario.seed} {self.name} {self._life}").getrandbits(128)
@@ -138,15 +153,49 @@ class SimulatedAuthority(Machine):
         return self._issuer.covered
 
     def hand(self, signer: FileSigner) -> None:
-        """Restart it with another key and the newest trust document."""
+        """Restart it with another key. Tidy operators give it the newest trust document too."""
         if self.up:
             self.die()
         self._life += 1
-        self._signer, self._pinned = signer, self._truth.trust
+        self._signer = signer
         self._setting = replace(self._setting, key_id=signer.key_id, public=signer.public)
-        self.disk, self.torn, self._history = None, False, []
+        if not self._scenario.untidy:
+            self.trust_file = self._truth.trust
+            self.disk, self.torn, self._history = None, False, []
         self._say(f"gets key {signer.key_id[:8]}")
         self._restart()
+
+    def empty_state_folder(self) -> None:
+        """Give the next process an empty state folder."""
+        self.disk, self.torn, self._history = None, False, []
+        self._archive = Archive(self._truth)
+        self._truth.restored.add(self._signer.key_id)
+        self._say("gets an empty state folder")
+
+    @property
+    def has_refilled_trust(self) -> bool:
+        """Whether each peer has the trust documents that this process has.
+
+        If somebody else writes an epoch to an empty peer first, that can take a minute.
+        """
+        domain, versions = self._truth.trust.domain, self._issuer.state.documents
+        keys = [redis_keys.trust_key(domain, version) for version in versions]
+        return all(peer.history(key) for peer in self._network.peers.values() for key in keys)
+
+    def check_caught_up(self) -> None:
+        """Check C2: it has the state of an authority that saw each step, and its key signs."""
+        truth, newest = self._truth, self._truth.newest_epoch
+        if not self.up:
+            violated("C2", f"{self.name} does not run")
+        known = self._issuer.state
+        if difference := find_difference(truth, self._issuer.trust.version, known.halts):
+            violated("C2", f"{self.name} {difference}")
+        if known.epoch is None or known.epoch.sha256 != newest.sha256:
+            seq = known.epoch and known.epoch.seq
+            violated("C2", f"{self.name} has another epoch ({seq}) than the newest ({newest.seq})")
+        signed_ns, _ = truth.vouched.get((newest.seq, newest.sha256), {}).get(self.key_id, (0, 0))
+        if self._world.now_ns - signed_ns > self._scenario.ttl_ms * NS_PER_MS:
+            violated("C2", f"nobody signs with the key of {self.name}")
 
     def change_version(self) -> None:
         """Stop or begin to write short beats, as if another version took over without a gap."""
@@ -162,7 +211,7 @@ class SimulatedAuthority(Machine):
     def _stored(self) -> state.State | None:
         if self.disk is None:
             return None
-        return state.decode(self.disk, self._truth.trust.domain, self._signer.key_id)
+        return state.decode(self.disk, self._truth.trust.domain, None)
 
     def _restore(self) -> None:
         """Replace the state file with an older one."""

@@ -4,6 +4,8 @@
   because it was stolen. Its owner gets the new key a while later.
 * After a theft, all stolen keys are revoked, the floor names the last intended epoch, and operators
   sign the next one. The fleet must then recover, whatever the attacker has signed.
+* Untidy operators also renew the document without changing a key, write a draft without the peers
+  so that it keeps its floors, and end their own latest epochs with `--replace --floor-epoch`.
 """
 
 from collections.abc import Sequence
@@ -22,13 +24,13 @@ from sidecar.signer import FileSigner, sign
 from tests import builders
 from tests.simulation.authority import SimulatedAuthority
 from tests.simulation.office import Office, wall_of
-from tests.simulation.peers import SimulatedPeer
 from tests.simulation.scenario import Scenario
 from tests.simulation.thief import Thief
 from tests.simulation.truth import Truth
 from tests.simulation.world import World
 
 NEW_FROM = 100  # keys that come are numbered apart from the first ones
+RENEWAL_RATE = 0.15  # of the trust documents of untidy operators
 ROLES = {
     "beat": (Role.BEAT,), "epoch": (Role.EPOCH,), "root": (Role.ROOT,), "halt": (Role.HALT,),
     "any": (Role.BEAT, Role.EPOCH, Role.ROOT, Role.HALT, Role.RESUME),
@@ -69,10 +71,33 @@ class Root:
         rng = self._world.rng
         for _ in range(rng.choice((1, 1, 1, 2, 3))):
             role = rng.choice(ROLES[self._scenario.rotated])
+            if self._scenario.untidy and self._rotate_untidily(role):
+                continue
             stolen = rng.random() < self._scenario.revoke_rate
             key = rng.choice(self._truth.held[role])
             loot = [item for item in self._thief.loot if item in self._truth.held[role]]
             self._replace({role: loot if stolen and loot else [key]}, stolen=stolen)
+
+    def _rotate_untidily(self, role: Role) -> bool:
+        """Sometimes publish a renewal or fall back to an earlier epoch; return whether it did."""
+        rng, truth = self._world.rng, self._truth
+        if rng.random() < RENEWAL_RATE:
+            self._replace({}, stolen=False)
+            return True
+        floor = truth.trust.body.floors.epoch
+        earlier = [  # `--floor-epoch` takes only an epoch that the document in force verifies
+            trust.Mark(seq=seq, sha256=one.sha256)
+            for seq, one in list(truth.epochs.items())[:-1]
+            if (floor is not None and seq == floor.seq)
+            or (
+                truth.is_signed(one.sha256, truth.trust.version)
+                and (floor is None or seq > floor.seq)
+            )
+        ]
+        if role is not Role.EPOCH or not earlier or rng.random() >= self._scenario.fall_back_rate:
+            return False
+        self._replace({role: truth.held[role]}, stolen=True, floor=rng.choice(earlier[-2:]))
+        return True
 
     def recover(self) -> None:
         """Revoke the keys that the thief has used, if any."""
@@ -84,7 +109,13 @@ class Root:
         if self._thief.struck and any(loot.values()):
             self._replace({role: keys for role, keys in loot.items() if keys}, stolen=True)
 
-    def _replace(self, leaving: dict[Role, list[FileSigner]], *, stolen: bool) -> None:
+    def _replace(
+        self,
+        leaving: dict[Role, list[FileSigner]],
+        *,
+        stolen: bool,
+        floor: trust.Mark | None = None,
+    ) -> None:
         truth = self._truth
         before, body = dict(truth.held), truth.trust.body
         for role, keys in leaving.items():
@@ -94,13 +125,25 @@ class Root:
             truth.ever[role] += coming
             body = self._edited(body, role, keys, coming, stolen=stolen)
         roots = {key.key_id: key for key in (*before[Role.ROOT][:2], *truth.held[Role.ROOT][:2])}
-        self._publish(body, list(roots.values()))
-        what = ", ".join(role.value for role in leaving)
-        self._world.say("root", f"trust {truth.trust.version}: {what}, stolen: {stolen}")
+        self._publish(body, list(roots.values()), floor)
+        what = ", ".join(role.value for role in leaving) or "renewed"
+        named = truth.trust.body.floors.epoch
+        self._world.say(
+            "root",
+            f"trust {truth.trust.version}: {what}, stolen: {stolen}, floor: {named and named.seq}",
+        )
         delay_ms = self._world.rng.random() * self._scenario.ttl_ms
         self._world.after(int(delay_ms * NS_PER_MS), self.hand_over)
-        if stolen and Role.EPOCH in leaving:
+        if self._scenario.untidy:
+            self._office.settle_void_orders()
+        if self._needs_an_epoch() or (stolen and Role.EPOCH in leaving and floor is None):
             self._office.advance()
+
+    def _needs_an_epoch(self) -> bool:
+        """Return whether new sidecars can't verify the newest epoch. The commands warn of that."""
+        truth = self._truth
+        is_signed = truth.is_signed(truth.newest_epoch.sha256, truth.trust.version)
+        return truth.trust.body.floors.epoch is None and not is_signed
 
     def _new(self, role: Role) -> FileSigner:
         self._made += 1
@@ -123,25 +166,33 @@ class Root:
                 body = trust_edits.retire_keys(body, role, (key.key_id,))
         return body
 
-    def _publish(self, body: TrustBody, roots: list[FileSigner]) -> None:
+    def _publish(self, body: TrustBody, roots: list[FileSigner], floor: trust.Mark | None) -> None:
         truth, now = self._truth, wall_of(self._world)
         body = msgspec.structs.replace(
             body, version=truth.trust.version + 1, prev_sha256=truth.trust.sha256, issued_at=now
         )
-        body = trust_edits.set_floors(body, self._floors(body))
+        floors = body.floors if self._keeps_floors(body) else self._floors(body)
+        body = trust_edits.set_floors(
+            body, msgspec.structs.replace(floors, epoch=floor or floors.epoch)
+        )
         raw = sign(trust.PAYLOAD_TYPE, canonical.dump(body), *roots)
-        key = redis_keys.trust_key(truth.trust.domain, body.version)
-        truth.trust_signed(raw, self._world.now_ns)
+        self._office.publish_trust(truth.trust_signed(raw, self._world.now_ns))
 
-        def change(peer: SimulatedPeer) -> None:
-            peer.put(key, raw)
-            peer.announce()
+    def _keeps_floors(self, body: TrustBody) -> bool:
+        """Return whether a draft is written without the peers.
 
-        self._office.publish(change)
+        Operators need the floors against a thief, and when a revocation makes orders void.
+        """
+        scenario, truth = self._scenario, self._truth
+        revoked = {item.keyid for item in body.revoked} - truth.trust.revoked
+        voids = any(truth.signers[order.sha256] & revoked for order in truth.orders.values())
+        if not scenario.old_floors_rate or scenario.theft_every_ms or voids:
+            return False
+        return self._world.rng.random() < scenario.old_floors_rate
 
     def _floors(self, body: TrustBody) -> trust.Floors:
         truth = self._truth
-        newest = truth.epochs[max(truth.epochs)]
+        newest = truth.newest_epoch
         _, raw = truth.epochs_by_key[redis_keys.epoch_key(truth.trust.domain, newest.sha256)]
         beats: dict[KeyId, int] = {}
         for said, seq in truth.numbers:

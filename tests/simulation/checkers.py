@@ -2,8 +2,8 @@
 
 I and S concern one sidecar, R6 is rule 6 of the follower, A concerns an authority before it signs,
 and L the recovery at the end. N, W and I20 are in `fresh.py`, T is in `succession.py`, B is in
-`rounds/checkers.py`, and F, O and P are in `pods/isolation.py`. Invariants of sockets, files and
-processes are tested elsewhere:
+`rounds/checkers.py`, C is in `catching_up/checkers.py`, and F, O and P are in `pods/isolation.py`.
+Invariants of sockets, files and processes are tested elsewhere:
 
 I1 I2 I3 I4 I5 S1 S4 S5 S8 S9 L1   here; S2 is I2 with I5, S3 is I3
 I6  a record names the lease       tests/audit/write/test_recorder.py
@@ -46,6 +46,7 @@ from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
 from tests.simulation import fresh, succession
+from tests.simulation.catching_up.checkers import c3_the_epoch_was_not_dropped
 from tests.simulation.look import Look, ViolationError, violated
 from tests.simulation.machine import Machine
 from tests.simulation.rounds.checkers import b1_stored_beats_were_signed
@@ -89,6 +90,7 @@ def check_publish(look: Look) -> None:
         s4_a_quorum_agreed(look, lease)
         s4_enough_issuers_agreed(look, lease)
         fresh.n2_a_report_of_ours_is_behind_it(look, lease)
+        c3_the_epoch_was_not_dropped(look.truth, look.name, look.trust.version, lease.epoch_sha256)
         succession.check_lease(look, lease)
         r6_no_renewal_under_an_older_epoch(look, lease)
         s9_stored_before_published(look, lease)
@@ -139,7 +141,7 @@ def i4_all_of_it_was_signed(look: Look, lease: Lease) -> None:
 
 def i4_orders_were_signed(look: Look) -> None:
     """I4: each order in force was signed with keys that have the role."""
-    for order in look.snapshot.orders.orders:
+    for order in look.snapshot.orders.with_drills:
         if order.raw not in look.truth.orders:
             violated("I4", f"{look.name} obeys an order that nobody signed")
 
@@ -320,6 +322,7 @@ def check_signing(truth: Truth, name: str, body: beat.BeatBody, state: issued.St
     truth.note_set(kept)
     if body.epoch.sha256 not in truth.by_sha:
         violated("A4", f"{name} vouches for an epoch that nobody signed")
+    c3_the_epoch_was_not_dropped(truth, name, body.trust.version, body.epoch.sha256)
     if body.issuer in truth.restored:
         return  # it knows what its older file and the peers know; sidecars hold the rest
     latest = succession.lowest(truth, name, body)
@@ -335,7 +338,9 @@ def a6_processes_share_no_number(
     other = truth.signed_by.get((body.issuer, body.seq), name)
     truth.signed_by[body.issuer, body.seq] = name
     loses_claims = scenario.stale_rate or scenario.wipe_every_ms or scenario.tamper_every_ms
-    if other != name and not (loses_claims or scenario.raid_every_ms):
+    if other != name and not (
+        loses_claims or scenario.raid_every_ms or scenario.restart_peers_every_ms
+    ):
         violated("A6", f"{name} signs number {body.seq}, which {other} has signed")
 
 

@@ -37,6 +37,7 @@ class Machine:
         torn: Whether that file is neither what was there before nor what was to be.
         is_old: Whether the process behaves as version 0.1.0.
         up: Whether the process runs (perhaps paused).
+        stopped: Whether operators have stopped it, so that it does not start again by itself.
         faulty: Whether stores may fail.
         troubled_ns: True time at which it last died, was paused, began anew or failed to store.
     """
@@ -48,6 +49,7 @@ class Machine:
         self.torn = False
         self.is_old = False
         self.up = False
+        self.stopped = False
         self.faulty = True
         self.troubled_ns = 0
         self._world = world
@@ -78,6 +80,12 @@ class Machine:
         if self._pending is not None:
             self._tear(self._pending)
             self._pending = None
+
+    def stop(self) -> None:
+        """End the process until operators start it again."""
+        self.stopped = True
+        if self.up:
+            self.die()
 
     def _tear(self, body: bytes) -> None:
         rng = self._world.rng

@@ -1,26 +1,31 @@
 """Simulate operators, who sign epochs, halts and clears, and an attacker without valid keys.
 
-The operators write signed objects to each peer until it has accepted them. The attacker holds a
-revoked key, an unknown key, and a key that can sign halts but no clears. Lying peers serve the
-forged objects.
+The operators write signed objects to each peer until it has accepted them. A command may miss a
+whole region, though, and only a later command or `peers repair` brings it what it lacks.
+
+The attacker holds a revoked key, an unknown key, and a key that can sign halts but no clears. Lying
+peers serve the forged objects.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import NS_PER_MS, WallMs
-from sidecar.core.objects import beat, epoch, fleet_leaves, halt, report, trust
+from sidecar.core.objects import beat, compaction, epoch, fleet_leaves, halt, report, trust
 from sidecar.core.objects.epoch import Activation, Epoch, Scope, Telemetry
-from sidecar.core.objects.halt import NO_HALTS
+from sidecar.core.objects.halt import NO_HALTS, Order
 from sidecar.core.objects.halt import Scope as Stops
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import policy
+from sidecar.core.rules.epoch_removals import EpochInventory, find_removals
+from sidecar.core.rules.routes import NO_ROUTES
 from sidecar.signer import FileSigner, sign
 from tests import builders
+from tests.simulation.catching_up.repair import repair
 from tests.simulation.clocks import TRUE_EPOCH_NS
 from tests.simulation.network import Network
 from tests.simulation.peers import Library, SimulatedPeer
@@ -38,7 +43,13 @@ ROUTES = builders.routes_bytes(
     ],
     attributes={"model": "x-model", "tenant": "x-tenant"},
 )
+# The scope of an epoch -> the likeliest next one. These steps list no name in `removes`, unlike
+# most others. The sidecars belong to `model`, so the last scope leaves them out.
+NEXT_SERVICES: dict[tuple[str, ...], tuple[str, ...]] = {
+    (): ("model",), ("model",): ("embed", "model"), ("embed", "model"): (), ("embed",): (),
+}  # fmt: skip
 
+Change = Callable[[SimulatedPeer], None]
 Kind = Literal["global", "service", "route", "model", "tenant", "instance", "drill"]
 
 
@@ -66,35 +77,44 @@ class Office:
         latches: Evidence ids that sidecars told about; cleared like halts.
     """
 
-    def __init__(self, world: World, network: Network, scenario: Scenario, truth: Truth) -> None:
+    def __init__(
+        self, world: World, networks: Sequence[Network], scenario: Scenario, truth: Truth
+    ) -> None:
         self.latches: dict[str, None] = {}
         self._world = world
-        self._network = network
+        self._networks = networks
         self._scenario = scenario
         self._truth = truth
         self._orders = 0
-        self._published: list[Callable[[SimulatedPeer], None]] = []
+        self._published: list[Change] = []
+        self._behind: Network | None = None  # the region that a command has missed
 
     def advance(self) -> None:
-        """Sign and publish the next epoch with a new policy."""
-        truth = self._truth
-        prev = self._newest() if truth.epochs else None
-        immediate = self._world.rng.random() < self._scenario.immediate_rate
+        """Sign and publish the next epoch with a new policy, and sometimes for other services."""
+        truth, rng = self._truth, self._world.rng
+        prev = truth.newest_epoch if truth.epochs else None
+        immediate = rng.random() < self._scenario.immediate_rate
+        services = None
+        if self._scenario.rescope_rate and rng.random() < self._scenario.rescope_rate:
+            likely = NEXT_SERVICES[() if prev is None else prev.predicate.scope.services]
+            services = likely if rng.random() < 0.75 else rng.choice(list(NEXT_SERVICES))
         raw, blob, rule = next_epoch(
-            truth, self._scenario, prev, issued_at=self._wall(), immediate=immediate
-        )
-        made = truth.epoch_signed(raw, rule, self._world.now_ns)
-        self._world.say("office", f"epoch {made.seq}{', immediate' if immediate else ''}")
+            truth, self._scenario, prev, issued_at=self._wall(), immediate=immediate,
+            services=services,
+        )  # fmt: skip
+        made = truth.epoch_signed(raw, (blob, ROUTES), rule, self._world.now_ns)
+        scope = "" if services is None else f" for {' and '.join(services) or 'all services'}"
+        self._world.say("office", f"epoch {made.seq}{scope}{', immediate' if immediate else ''}")
         domain = truth.trust.domain
 
         def change(peer: SimulatedPeer) -> None:
             for content in (blob, ROUTES):
                 peer.put(redis_keys.blob_key(domain, canonical.digest(content)), content)
             peer.put(redis_keys.epoch_key(domain, made.sha256), raw)
-            peer.put(redis_keys.head_key(domain), self._newest().sha256.encode())
+            peer.put(redis_keys.head_key(domain), truth.newest_epoch.sha256.encode())
             peer.announce()
 
-        self.publish(change)
+        self._publish(change)
 
     def halt(self) -> None:
         """Sign and publish a halt of everything or of a part."""
@@ -103,6 +123,33 @@ class Office:
             kind, value = self._world.rng.choice(self._scopes)
             scope = Stops(kind=kind, value=value)
         self._order(None, scope)
+
+    def drill(self) -> None:
+        """Sign and publish a drill, as `halt-check` does, or as earlier releases did."""
+        fields = {"transient": True} if self._world.rng.random() < 0.5 else {}
+        self._order(None, Stops(kind="drill", value=""), **fields)
+
+    def compact(self) -> None:
+        """Sign and publish a compaction, if a halt has ended."""
+        truth = self._truth
+        self.complete()  # the command has to read all regions
+        void = self._list_void_orders()
+        valid = [
+            one for one in truth.orders.values() if one.body.action == "halt" or one not in void
+        ]
+        known = NO_HALTS.union(truth.orders.values())
+        if known.orders != known.active:
+            numbers = (truth.trust.body.floors.halt, truth.pinned.seq)
+            content = compaction.plan(
+                NO_HALTS.union(valid), truth.trust.version, numbers, NO_HALTS.union(void)
+            )
+            self._order(None, action="clear", compaction=content)
+
+    def _list_void_orders(self) -> list[Order]:
+        truth = self._truth
+        return [
+            one for one in truth.orders.values() if not truth.readable(one, 1, truth.trust.version)
+        ]
 
     @property
     def _scopes(self) -> list[tuple[Kind, str]]:
@@ -128,33 +175,56 @@ class Office:
             if self._orders == before:
                 return
 
-    def _order(self, clears: str | None, scope: Stops | None = None) -> None:
+    def settle_void_orders(self) -> None:
+        """Clear each halt whose halt or clear can't be verified any more, and compact again."""
+        truth, void = self._truth, self._list_void_orders()
+        settled = {order.body.clears for order in truth.halts.orders if order not in void}
+        named = (
+            one.body.clears or one.body.halt_id
+            for one in truth.halts.orders
+            if one in void and not one.body.is_drill
+        )
+        for halt_id in dict.fromkeys(named):
+            if halt_id not in settled:
+                self._order(halt_id)
+        if NO_HALTS.union(truth.orders.values()).compacted_by in void:
+            self.compact()
+
+    def _order(self, clears: str | None, scope: Stops | None = None, **fields: Any) -> None:
         self._orders += 1
         truth = self._truth
         body = builders.order_body(
             truth.trust, number=self._orders, clears=clears, issued_at=self._wall()
         )
-        body = msgspec.structs.replace(body, scope=scope or body.scope)
-        keys = truth.held[Role.HALT][:1] if clears is None else truth.held[Role.RESUME][:2]
+        body = msgspec.structs.replace(body, scope=scope or body.scope, **fields)
+        keys = truth.held[Role.HALT][:1] if body.action == "halt" else truth.held[Role.RESUME][:2]
         raw = sign(halt.PAYLOAD_TYPE, canonical.dump(body), *keys)
         order = truth.order_signed(raw, self._world.now_ns)
         what = f"halt of {body.scope.kind}" if clears is None else f"clear of {clears[:8]}"
-        self._world.say("office", what)
+        self._world.say("office", "compaction" if "compaction" in fields else what)
         field = redis_keys.order_field(order.sha256)
 
         def change(peer: SimulatedPeer) -> None:
             peer.put_field(truth.halts_key, field, order.raw)
             peer.announce(truth.halts_key, order.raw)  # also a clear, which must not count
 
-        rng, peers = self._world.rng, list(self._network.peers.values())
-        if self._network.faulty and self._scenario.few_copies:
-            peers = rng.sample(peers, truth.trust.body.quorum.w)
-        if self._network.faulty and self._scenario.order_loss_rate:
+        reached = self._reach(change)
+        if clears is not None:
+            self._repair(reached, (order,))
+        for network in reached:
+            self._write(network, change, self._choose_peers(network))
+
+    def _choose_peers(self, network: Network) -> list[SimulatedPeer]:
+        """Return the peers of a region that get an order. Some may crash before they do."""
+        rng, peers = self._world.rng, list(network.peers.values())
+        if network.faulty and self._scenario.few_copies:
+            peers = rng.sample(peers, self._truth.trust.body.quorum.w)
+        if network.faulty and self._scenario.order_loss_rate:
             for peer in peers:
                 if rng.random() < self._scenario.order_loss_rate:
                     self._world.say(peer.name, "crashes and loses an order")
-                    peer.lose_newest(truth.halts_key)
-        self.publish(change, peers)
+                    peer.lose_newest(self._truth.halts_key)
+        return peers
 
     def twin(self) -> None:
         """Sign another beat with a used number and a copied key of an authority.
@@ -174,7 +244,7 @@ class Office:
         raw = sign(beat.PAYLOAD_TYPE, canonical.dump(body), key)
         covers = self._truth.beats[first.sha256].covers
         self._truth.beat_signed(raw, self._world.now_ns, own=False, covers=covers)
-        peer = rng.choice(list(self._network.peers.values()))
+        peer = rng.choice([one for network in self._networks for one in network.peers.values()])
         self._world.say("office", f"a twin of beat {first.seq} at {peer.name}")
         peer.put_beat(redis_keys.beat_key(self._truth.trust.domain, first.body.issuer), raw)
 
@@ -183,30 +253,83 @@ class Office:
         """Return all beat keys that authorities have had."""
         return {key.key_id: key for key in self._truth.ever[Role.BEAT]}
 
-    def _newest(self) -> Epoch:
-        return self._truth.epochs[max(self._truth.epochs)]
-
     def republish(self) -> None:
         """Write all objects again, because all peers may have lost them."""
         for change in self._published:
-            for peer in self._network.peers.values():
-                self._until_taken(peer, change)
+            for network in self._networks:
+                self._write(network, change)
 
-    def publish(
-        self, change: Callable[[SimulatedPeer], None], peers: Sequence[SimulatedPeer] = ()
-    ) -> None:
-        """Write to some or all peers, and retry until each has accepted."""
+    def publish_trust(self, document: Trust) -> None:
+        """Publish a trust document."""
+
+        def change(peer: SimulatedPeer) -> None:
+            peer.put(redis_keys.trust_key(document.domain, document.version), document.raw)
+            peer.announce()
+
+        self._publish(change)
+
+    def _publish(self, change: Change) -> None:
+        """Publish an epoch or a trust document, and copy to the peers what else they lack."""
+        reached = self._reach(change)
+        for network in reached:
+            self._write(network, change)
+        self._repair(reached)
+
+    def _reach(self, change: Change) -> list[Network]:
+        """Return the regions that a command reaches. One of them has everything so far."""
         self._published.append(change)
-        for peer in peers or self._network.peers.values():
-            self._until_taken(peer, change)
+        rng, networks = self._world.rng, self._networks
+        may_miss = len(networks) > 1 and networks[0].faulty and bool(self._truth.beats)
+        if not may_miss or rng.random() >= self._scenario.miss_rate:
+            return list(networks)
+        self._set_behind(self._behind or rng.choice(networks))
+        self._world.say("office", f"the command misses region {networks.index(self._behind) + 1}")
+        if rng.random() < 0.3:
+            later_ms = rng.random() * 2 * self._scenario.ttl_ms
+            self._world.after(int(later_ms * NS_PER_MS), self.complete)
+        return [network for network in networks if network is not self._behind]
 
-    def _until_taken(self, peer: SimulatedPeer, change: Callable[[SimulatedPeer], None]) -> None:
-        self._network.write(
+    def complete(self) -> None:
+        """Run `epochgate peers repair` if a command has missed a region."""
+        if self._behind is not None:
+            self._world.say("office", "peers repair")
+            self._repair(self._networks)
+
+    def _repair(self, reached: Sequence[Network], clears: Sequence[Order] = ()) -> None:
+        """Copy the missing links. A single region has none, because each write is retried."""
+        if len(reached) > 1:
+            peers = [peer for network in reached for peer in network.peers.values()]
+            for failure in repair(peers, self._truth.trusts[1], self._wall(), clears):
+                self._world.say("office", failure)
+            if self._behind is not None:
+                self._set_behind(None)
+
+    def is_incomplete(self, network: Network) -> bool:
+        """Return whether a region lacks something that a command has published elsewhere."""
+        return network is self._behind
+
+    def _set_behind(self, network: Network | None) -> None:
+        self._behind = network
+        self._truth.incomplete, self._truth.troubled_ns = network is not None, self._world.now_ns
+
+    def _write(self, network: Network, change: Change, peers: Sequence[SimulatedPeer] = ()) -> None:
+        """Write to some or all peers of a region, and retry until each has accepted.
+
+        With several regions it is written at once, because the repair follows at once.
+        """
+        for peer in peers or network.peers.values():
+            if len(self._networks) > 1:
+                change(peer)
+            else:
+                self._until_taken(network, peer, change)
+
+    def _until_taken(self, network: Network, peer: SimulatedPeer, change: Change) -> None:
+        network.write(
             "office",
             peer.name,
             change,
             lambda: None,
-            lambda _: self._until_taken(peer, change),
+            lambda _: self._until_taken(network, peer, change),
         )
 
     def _wall(self) -> WallMs:
@@ -222,8 +345,14 @@ def next_epoch(
     immediate: bool = False,
     evil: bool = False,
     keys: Sequence[FileSigner] = (),
+    services: tuple[str, ...] | None = None,
 ) -> tuple[bytes, bytes, str]:
-    """Return the envelope of an epoch, its policy, and the name of the only rule."""
+    """Return the envelope of an epoch, its policy, and the name of the only rule.
+
+    Without `services`, it is for the same services as the epoch before.
+    """
+    before = () if prev is None else prev.predicate.scope.services
+    services = before if services is None else services
     seq = 1 if prev is None else prev.seq + 1
     rule = f"{'evil' if evil else 'epoch'}-{seq}"
     blob = policy_blob(rule)
@@ -239,7 +368,8 @@ def next_epoch(
         telemetry=Telemetry(
             max_unacked_ms=scenario.unacked_ms, max_diverged=_max_diverged(scenario)
         ),
-        scope=Scope(services=(), regions=(), tenants=(), instances=_roster(scenario)),
+        removes=find_removals(*(EpochInventory(one, NO_ROUTES, "") for one in (before, services))),
+        scope=Scope(services=services, regions=(), tenants=(), instances=_roster(scenario)),
     )
     signers = keys or truth.held[Role.EPOCH][:2]
     return sign(epoch.PAYLOAD_TYPE, epoch.encode_statement(said), *signers), blob, rule
@@ -252,7 +382,7 @@ def _max_diverged(scenario: Scenario) -> int | None:
 
 def _roster(scenario: Scenario) -> tuple[str, ...]:
     hostile = (HOSTILE_NUMBER,) if scenario.hostile_every_ms else ()
-    numbers = (*range(1, scenario.sidecars + 1), *hostile) if scenario.roster else ()
+    numbers = (*scenario.sidecar_numbers, *hostile) if scenario.roster else ()
     return tuple(sorted(builders.instance_key(number).key_id for number in numbers))
 
 

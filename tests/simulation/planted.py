@@ -204,8 +204,7 @@ EPOCHS = (
 STORED_STATE = (
     Planted("marks_forgotten", "A restart ignores the stored marks.", [
         (FollowerState.__init__, "{} if stored is None else dict(stored.beats)", "{}"),
-        (FollowerState.__init__,
-         "None if stored is None else _apply_floor(stored.epoch, trust, fallen=False)", "None"),
+        (FollowerState.__init__, "None if stored is None else stored.epoch", "None"),
     ], "I5", {"crash_every_ms": 500}, 2),
     Planted("latches_forgotten", "A restart ends latched holds.", [
         (FollowerState.__init__, "() if stored is None else stored.latches", "()"),

@@ -10,8 +10,9 @@ The conditions are:
   step.
 * No halt was in force, no immediate epoch and no trust document were published, and the attacker
   used neither a stolen beat key nor enough stolen epoch keys.
+* The newest epoch includes the service, and all commands have reached all regions.
 * If the sidecar needs its reports to be read, accounts and versions permit that, and the fleet has
-  a place for it.
+  a place for it. No authority waits for an ended process whose reports have later dates.
 
 Each set of runs prints the number of false denials. Without faults it must be 0. With a hostile
 pod, the first one is a violation (P3).
@@ -22,6 +23,7 @@ from typing import TYPE_CHECKING
 
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.quorum import PeerId
+from sidecar.core.peers import redis_keys
 from tests.simulation.authority import SimulatedAuthority
 from tests.simulation.look import violated
 from tests.simulation.machine import Machine
@@ -47,6 +49,7 @@ class Promise:
     Attributes:
         rollout: Who uses which account; set once the sidecars exist.
         crowded_ns: Sidecar -> true time at which an authority last named it as surplus.
+        outdated_ns: The same for when an ended process with a later date last had its row.
         long_ns: For how long the conditions must have been met.
         promised: Requests that had to be permitted.
         broken: Those of them that were denied.
@@ -68,6 +71,7 @@ class Promise:
         self._needs_reports = scenario.freshness != "clock" or bool(scenario.unacked_ms)
         self.rollout: Rollout
         self.crowded_ns: dict[str, int] = {}
+        self.outdated_ns: dict[str, int] = {}
         self.long_ns = 2 * scenario.ttl_ms * NS_PER_MS
         self.promised = 0
         self.broken = 0
@@ -108,6 +112,27 @@ class Promise:
             and self._is_quorum(p for p in peers if self.rollout.delivers(sidecar, authority, p))
         )
 
+    def reaches_all_peers(self, authority: Machine, for_ns: int) -> bool:
+        """Return whether an authority has run and could use each peer for some time."""
+        peers = self._shared_peers(authority, authority, for_ns, liars=True)
+        return self._sound(authority, for_ns) and len(peers) == len(self._network.peers)
+
+    def can_fetch_all_epochs(self, sidecar: Machine) -> bool:
+        """Return whether each peer is honest, replies in time, and has the only chain of epochs."""
+        truth, peers = self._truth, self._network.peers.values()
+        round_ns = 2 * self._scenario.timeout_ms * NS_PER_MS
+        keys = [
+            redis_keys.epoch_key(truth.trust.domain, one.sha256) for one in truth.epochs.values()
+        ]
+        return (
+            not truth.forked
+            and not truth.stolen
+            and len(self._shared_peers(sidecar, sidecar, round_ns)) == len(peers)
+            and all(
+                peer.history(key)[-1:] == [truth.contents[key]] for peer in peers for key in keys
+            )
+        )
+
     def has_evicted(self, for_ns: int) -> bool:
         """Return whether any peer has evicted keys lately."""
         peers = self._network.peers.values()
@@ -132,6 +157,8 @@ class Promise:
         attacked = truth.stolen or truth.forked
         if truth.halts.active or attacked or not self._is_past(truth.troubled_ns, long_ns):
             return False
+        if truth.incomplete or not truth.includes_the_service:
+            return False
         good = {
             authority.number
             for authority in self._authorities
@@ -143,6 +170,10 @@ class Promise:
             )
         }
         has_issuers = len(good) >= self._scenario.beat_threshold
+        if self._needs_reports and not self._is_past(
+            self.outdated_ns.get(sidecar.name, -1), long_ns
+        ):
+            return False
         return has_issuers and self._sound(sidecar, long_ns) and self.can_be_served(sidecar)
 
     def _has_a_place(self, sidecar: Machine) -> bool:
@@ -160,12 +191,14 @@ class Promise:
         runs = machine.up and not machine.is_paused
         return runs and clocks.right and self._is_past(last_ns, for_ns)
 
-    def _shared_peers(self, one: Machine, other: Machine, for_ns: int) -> list[PeerId]:
+    def _shared_peers(
+        self, one: Machine, other: Machine, for_ns: int, *, liars: bool = False
+    ) -> list[PeerId]:
         troubled_ns = self._network.troubled_ns
         return [
             peer.name
             for peer in self._network.peers.values()
-            if not (peer.lie or peer.raided or peer.misleads)
+            if (liars or not (peer.lie or peer.raided or peer.misleads))
             and self._is_past(peer.troubled_ns, for_ns)
             and self._is_past(troubled_ns.get((one.name, peer.name), -1), for_ns)
             and self._is_past(troubled_ns.get((other.name, peer.name), -1), for_ns)

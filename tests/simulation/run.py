@@ -9,24 +9,15 @@ from dataclasses import dataclass
 from random import Random
 from typing import Any
 
-from sidecar.core.follower.follower import FollowerConfig
 from sidecar.core.instant import NS_PER_MS
-from sidecar.core.lease.lease import LeaseTerms
-from sidecar.core.lease.quorum import PeerId
 from tests.simulation import memo
-from tests.simulation.actors import SimulatedSidecar
-from tests.simulation.authority import SimulatedAuthority
+from tests.simulation.catching_up.operators import Operators
 from tests.simulation.ceremony import Root
-from tests.simulation.clocks import WILD_NS, NodeClocks
-from tests.simulation.look import ViolationError
+from tests.simulation.look import ViolationError, violated
 from tests.simulation.machine import Machine
-from tests.simulation.network import Network
 from tests.simulation.office import Attacker, Office, make_trust
-from tests.simulation.peers import Library, SimulatedPeer
-from tests.simulation.pods.hostile import HostilePod
-from tests.simulation.pods.isolation import Isolation
-from tests.simulation.pods.rollout import Rollout
-from tests.simulation.promise import Promise
+from tests.simulation.peers import Library
+from tests.simulation.region import Region
 from tests.simulation.scenario import Scenario, draw
 from tests.simulation.thief import Thief
 from tests.simulation.truth import Truth
@@ -109,8 +100,8 @@ def run(
         world.steps,
         world.now_ns / NS_PER_MS,
         decisions,
-        stage.promise.promised,
-        stage.promise.broken,
+        sum(region.promise.promised for region in stage.regions),
+        sum(region.promise.broken for region in stage.regions),
         violation,
         tuple(world.tail),
     )
@@ -131,76 +122,28 @@ class Stage:
     """All actors of a run, and its faults."""
 
     def __init__(self, world: World, scenario: Scenario) -> None:
-        names = [PeerId(f"peer{number}") for number in range(1, scenario.peers + 1)]
         library = Library()
         self._world = world
         self._scenario = scenario
-        self._peers = tuple(SimulatedPeer(name, library, world) for name in names)
-        self._network = Network(world, scenario, self._peers)
-        self._truth = Truth(make_trust(scenario))
-        self.office = Office(world, self._network, scenario, self._truth)
-        self._attacker = Attacker(world, self._truth, library)
-        self._thief = Thief(world, scenario, self._truth, library, self._peers)
-        self._authorities: list[SimulatedAuthority] = [
-            SimulatedAuthority(number, world, self._network, scenario, self._truth, self._clocks())
-            for number in range(1, scenario.authorities + 1)
-        ]
-        self._authorities += [
-            SimulatedAuthority(
-                1, world, self._network, scenario, self._truth, self._clocks(), standby=number
-            )
-            for number in range(1, scenario.standbys + 1)
-        ]
-        self._root = Root(world, scenario, self._truth, self.office, self._authorities, self._thief)
-        self.promise = Promise(world, self._network, scenario, self._truth, self._authorities)
-        config = FollowerConfig(
-            service="model",
-            region="here",
-            peers=tuple(names),
-            quorum=scenario.quorum,
-            terms=LeaseTerms(
-                scenario.ttl_ms, scenario.skew_ms, scenario.drift_ppm, scenario.freshness
-            ),
-            poll_ms=scenario.poll_ms,
-            timeout_ms=scenario.timeout_ms,
-        )
-        self.sidecars = [
-            SimulatedSidecar(
-                number,
-                world,
-                self._network,
-                scenario,
-                config=config,
-                truth=self._truth,
-                clocks=self._clocks(),
-                promise=self.promise,
-            )
-            for number in range(1, scenario.sidecars + 1)
-        ]
-        self._watch_pods()
-
-    def _watch_pods(self) -> None:
-        world, scenario, truth = self._world, self._scenario, self._truth
-        self._rollout = Rollout(world, self._network, scenario, self.sidecars, self._authorities)
-        self._hostile = HostilePod(world, scenario, truth, self._peers)
-        self.promise.rollout = self._rollout
-        isolation = Isolation(
-            world, scenario, truth, promise=self.promise, sidecars=self.sidecars,
-            hostile=self._hostile,
-        )  # fmt: skip
-        for authority in self._authorities:
-            authority.beat_built = isolation.beat_built
-        for peer in self._peers:
-            peer.published, peer.order_stored = self._published, isolation.order_stored
-
-    def _published(self, peer: PeerId, content: bytes) -> None:
-        if self._scenario.hint_rate:
-            for sidecar in self.sidecars:
-                sidecar.hinted(peer, content)
+        self._truth = truth = Truth(make_trust(scenario))
+        self.regions: list[Region] = []
+        for number in range(1, scenario.regions + 1):
+            hostile = self.regions[0].hostile if self.regions else None
+            self.regions.append(Region(number, world, scenario, truth, library, hostile))
+        self._peers = tuple(peer for region in self.regions for peer in region.peers)
+        self._authorities = [one for region in self.regions for one in region.authorities]
+        self.sidecars = [sidecar for region in self.regions for sidecar in region.sidecars]
+        self.office = Office(world, [region.network for region in self.regions], scenario, truth)
+        self._attacker = Attacker(world, truth, library)
+        self._thief = Thief(world, scenario, truth, library, self._peers)
+        self._root = Root(world, scenario, truth, self.office, self._authorities, self._thief)
+        self._operators = Operators(world, scenario, truth, self.regions, self.office)
 
     def start(self) -> None:
         """Publish the first epoch, and start all processes within one beat interval."""
         world = self._world
+        if self._scenario.untidy:  # any authority that has ever run has written it to the peers
+            self.office.publish_trust(self._truth.trust)
         self.office.advance()
         starts = [actor.start for actor in self._authorities]
         if self._scenario.standbys and world.rng.random() < 0.5:
@@ -219,21 +162,43 @@ class Stage:
         for sidecar in self.sidecars:
             world.every(scenario.ttl_ms / 30, end_ns, sidecar.ask)
         if scenario.hostile_every_ms:  # the others have to recover while it goes on
-            world.every(scenario.hostile_every_ms, end_ns, self._hostile.strike)
+            world.every(scenario.hostile_every_ms, end_ns, self.regions[0].hostile.strike)
         world.run(faults_ns)
         self._calm_down()
         world.run(end_ns)
         self._restart_after_wrong_clocks()
+        if scenario.untidy:
+            self._check_caught_up()
+            self._check_new_pods()
+            return
         for sidecar in self.sidecars:
-            if self.promise.can_be_served(sidecar):
+            if sidecar.promise.can_be_served(sidecar):
                 sidecar.check_recovered()
+
+    def _check_caught_up(self) -> None:
+        """Check C1 and C2, which demand more than L1."""
+        for authority in self._authorities:
+            authority.check_caught_up()
+        for sidecar in self.sidecars:
+            if difference := sidecar.find_difference():
+                violated("C1", f"{sidecar.name} {difference}")
+
+    def _check_new_pods(self) -> None:
+        """Check that the peers of each region still have all that a new pod needs."""
+        world, scenario = self._world, self._scenario
+        for region in self.regions:
+            self._operators.replace_pod(region)
+        end_ns = world.now_ns + scenario.calm_ms * NS_PER_MS
+        while world.now_ns < end_ns and any(one.find_difference() for one in self.sidecars):
+            world.run(world.now_ns + scenario.interval_ms * NS_PER_MS)
+        self._check_caught_up()
 
     def _restart_after_wrong_clocks(self) -> None:
         """Restart the sidecars for which the runbook `wrong-clock` advises it, and wait again."""
         misled = [
             sidecar
             for sidecar in self.sidecars
-            if sidecar.keeps_a_wrong_time and not self.promise.gets_proofs(sidecar)
+            if sidecar.keeps_a_wrong_time and not sidecar.promise.gets_proofs(sidecar)
         ]
         for sidecar in misled:
             self._world.say("people", f"restart {sidecar.name}, which finds all beats too old")
@@ -241,56 +206,49 @@ class Stage:
         if misled:
             self._world.run(self._world.now_ns + self._scenario.calm_ms * NS_PER_MS)
 
-    def _clocks(self) -> NodeClocks:
-        rng, scenario = self._world.rng, self._scenario
-        half_ns = scenario.skew_ms * NS_PER_MS // 2  # two clocks then differ by the skew at most
-        share, pace = rng.uniform(-1, 1), rng.uniform(-1, 1)
-        if scenario.extreme_clocks:
-            share, pace = rng.choice((-1.0, 1.0)), rng.choice((-1.0, 1.0))
-        if scenario.wild_clocks:
-            half_ns = WILD_NS
-        return NodeClocks(
-            self._world,
-            offset_ns=int(share * half_ns),
-            half_skew_ns=half_ns,
-            rate_ppm=int(pace * scenario.drift_ppm),
-            zero_ns=rng.randrange(10**15),
-            wild=scenario.wild_clocks,
-        )
-
     def _plan_faults(self, until_ns: int) -> None:
         world, scenario, rng = self._world, self._scenario, self._world.rng
+        untidily, anywhere = self._operators.untidily, self._in_any_region
         for mean_ms, fault in (
             (scenario.crash_every_ms, lambda: rng.choice(self.sidecars).crash()),
             (scenario.authority_crash_every_ms, lambda: rng.choice(self._authorities).crash()),
             (scenario.wipe_every_ms, lambda: rng.choice(self._peers).wipe(world.now_ns)),
             (scenario.step_every_ms, self._step_clock),
-            (scenario.cut_every_ms, self._cut),
+            (scenario.cut_every_ms, anywhere(Region.cut)),
             (scenario.pause_every_ms, self._pause),
             (scenario.stop_every_ms, self._stop_machine),
             (scenario.misset_every_ms, lambda: rng.choice(self.sidecars).misset_clock()),
-            (scenario.liars and scenario.ttl_ms, self._lie),
-            (scenario.advance_every_ms, self.office.advance),
-            (scenario.halt_every_ms, self.office.halt),
-            (scenario.clear_every_ms, self._clear),
+            (scenario.liars and scenario.ttl_ms, anywhere(Region.lie)),
+            (scenario.advance_every_ms, untidily(self.office.advance)),
+            (scenario.halt_every_ms, untidily(self.office.halt)),
+            (scenario.clear_every_ms, untidily(self._clear)),
             (scenario.attack_every_ms, self._attacker.attack),
             (scenario.twin_every_ms, self.office.twin),
             (scenario.theft_every_ms, self._thief.strike),
             (scenario.raid_every_ms, self._thief.raid),
             (scenario.tamper_every_ms, self._thief.tamper),
-            (scenario.rotate_every_ms, self._root.rotate),
+            (scenario.rotate_every_ms, untidily(self._root.rotate)),
             (scenario.lied_every_ms, self._lie_about_the_time),
             (scenario.creep_every_ms, lambda: rng.choice(self.sidecars).creep_back()),
-            (scenario.drop_every_ms, self._drop),
-            (scenario.unnamed_every_ms, self._hide_a_name),
-            (scenario.accounts == "moving" and scenario.move_every_ms, self._rollout.move),
+            (scenario.drop_every_ms, anywhere(Region.drop)),
+            (scenario.unnamed_every_ms, anywhere(Region.hide_a_name)),
+            (scenario.accounts == "moving" and scenario.move_every_ms, anywhere(_move_accounts)),
             (scenario.downgrade_every_ms, lambda: rng.choice(self._authorities).change_version()),
             (scenario.evict_every_ms, lambda: rng.choice(self._peers).evict()),
+            (scenario.drill_every_ms, untidily(self.office.drill)),
+            (scenario.compact_every_ms, untidily(self.office.compact)),
+            (scenario.restart_peers_every_ms, anywhere(self._operators.restart_peers)),
+            (scenario.new_pod_every_ms, anywhere(self._operators.replace_pod)),
         ):
             if mean_ms:
                 world.every(mean_ms, until_ns, fault)
         if scenario.authority_stops:
             world.after(int(rng.uniform(0.3, 0.8) * until_ns), self._stop_authorities)
+
+    def _in_any_region(self, fault: Callable[[Region], None]) -> Callable[[], None]:
+        """Return a fault that strikes one region. If there is only one, no number is drawn."""
+        regions, rng = self.regions, self._world.rng
+        return lambda: fault(rng.choice(regions) if len(regions) > 1 else regions[0])
 
     def _step_clock(self) -> None:
         if self._scenario.wild_clocks and self._world.rng.random() < 0.3:
@@ -308,45 +266,6 @@ class Stage:
             machine.clocks.set_wall(ahead_ns)
             self._world.after(for_ns, machine.clocks.put_right)
 
-    def _drop(self) -> None:
-        """Drop one connection."""
-        rng = self._world.rng
-        self._network.links.drop(self._anybody().name, rng.choice(self._peers).name)
-
-    def _hide_a_name(self) -> None:
-        """Drop the connections to a peer, and let DNS fail for its name."""
-        hanging, now_ns = self._network.links.hanging, self._world.now_ns
-        if any(until_ns > now_ns for until_ns in hanging.values()):
-            return
-        peer = self._world.rng.choice(self._peers).name
-        left_ns = self._scenario.faults_ms * NS_PER_MS - now_ns
-        hanging[peer] = now_ns + min(left_ns, 5 * self._scenario.ttl_ms * NS_PER_MS)
-        self._world.say("network", f"nobody can look up {peer}")
-        for machine in (*self.sidecars, *self._authorities):
-            self._network.links.drop(machine.name, peer)
-
-    def _cut(self) -> None:
-        """Cut off some nodes from some peers for a while."""
-        rng, scenario = self._world.rng, self._scenario
-        count = {
-            "one": 1,
-            "minority": scenario.peers - scenario.quorum,
-            "majority": scenario.quorum,
-            "authority": scenario.quorum,
-            "all": scenario.peers,
-        }[scenario.cut]
-        away = rng.sample([peer.name for peer in self._peers], count)
-        nodes = [sidecar.name for sidecar in self.sidecars]
-        if scenario.cut == "authority":
-            nodes = [authority.name for authority in self._authorities]
-        else:
-            nodes = rng.sample(nodes, rng.randint(1, len(nodes)))
-        pairs = {(node, peer) for node in nodes for peer in away}
-        self._world.say("network", f"cut {nodes} from {away}")
-        self._network.cut |= pairs
-        for_ns = int(rng.uniform(0.2, 2) * scenario.ttl_ms * NS_PER_MS)
-        self._world.after(for_ns, lambda: self._network.cut.difference_update(pairs))
-
     def _pause(self) -> None:
         self._anybody().pause(self._while_ns())
 
@@ -362,14 +281,6 @@ class Stage:
         left_ns = self._scenario.faults_ms * NS_PER_MS - self._world.now_ns
         return min(int(share * 1.5 * self._scenario.ttl_ms * NS_PER_MS), left_ns) + 1
 
-    def _lie(self) -> None:
-        """Choose other lying peers, sometimes none."""
-        rng, scenario = self._world.rng, self._scenario
-        chosen = rng.sample(self._peers, scenario.liars) if rng.random() < 0.7 else []
-        for peer in self._peers:
-            peer.begin_lie(scenario.lie if peer in chosen else "")
-        self._world.say("peers", f"liars: {[peer.name for peer in chosen]}")
-
     def _clear(self) -> None:
         for sidecar in self.sidecars:
             self.office.latches.update((item.evidence, None) for item in sidecar.conflicts)
@@ -377,28 +288,29 @@ class Stage:
 
     def _stop_authorities(self) -> None:
         for authority in self._authorities:
-            authority.stopped = True
-            if authority.up:
-                authority.die()
+            authority.stop()
 
     def _calm_down(self) -> None:
         self._world.say("world", "calm")
-        self._network.faulty = False
-        for machine in (*self.sidecars, *self._authorities):
-            machine.faulty = False
-            machine.clocks.put_right()
-        self._network.cut.clear()
-        self._rollout.mend_logins()
-        self._hostile.uses_shared_account = False
-        for peer in self._peers:
-            peer.restarts += bool(peer.lie or peer.raided)
-            peer.lie, peer.raided = "", False
-            peer.troubled_ns = self._world.now_ns
+        for region in self.regions:
+            region.calm_down()
         self._root.recover()
         self._root.hand_over()
+        self._operators.start_all()
         for authority in self._authorities:
             authority.revive()
-        self.office.republish()
+        self.office.complete()
+        if self._scenario.may_lose_objects or not self._scenario.untidy:
+            self.office.republish()
+        if self._scenario.untidy:
+            self.office.settle_void_orders()
         if self._scenario.clear_every_ms:
             self._clear()
             self.office.clear_everything()
+        if self._scenario.restart_peers_every_ms:
+            for region in self.regions:
+                self._operators.restart_peers(region)
+
+
+def _move_accounts(region: Region) -> None:
+    region.rollout.move()

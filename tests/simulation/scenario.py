@@ -21,6 +21,7 @@ ACCOUNTS = ("none", "first", "shared", "both", "service", "moving")
 HOSTILE = ("junk", "large", "invented", "replay", "false", "mixed")
 TTLS_MS = (1000, 2000, 3000)
 LONG_MS = 65_000
+UNTIDY_RATE = 0.4  # of all seeds
 CUTS = ("one", "minority", "majority", "authority", "all")
 
 
@@ -112,6 +113,30 @@ class Scenario:
     few_copies: bool  # whether operators write an order to only `w` peers
     order_loss_rate: float  # how often a peer crashes and loses an order before it takes the next
     downgrade_every_ms: int  # an authority stops or begins to write short beats
+    # untidy operators and regions; see `_untidy` and `catching_up/`
+    untidy: bool  # whether they publish nothing again without a cause, and C1 and C2 are checked
+    regions: int
+    miss_rate: float  # how often a command misses a whole region
+    absence_rate: float  # how often a process is stopped for a ceremony
+    newer_file_rate: float  # how often it is started with a newer `trust.file`
+    empty_state_rate: float  # how often an authority is started with an empty state folder
+    rescope_rate: float  # how often an epoch names other services than the one before
+    fall_back_rate: float  # how often a rotation of epoch keys names an earlier epoch as its floor
+    old_floors_rate: float  # how often a draft is written without the peers, and keeps its floors
+    drill_every_ms: int
+    compact_every_ms: int
+    restart_peers_every_ms: int
+    new_pod_every_ms: int
+
+    @property
+    def sidecar_numbers(self) -> range:
+        """The numbers of the sidecars. Each region has at least one."""
+        return range(1, max(self.sidecars, self.regions) + 1)
+
+    @property
+    def may_lose_objects(self) -> bool:
+        """Whether all peers may lose an object before an authority has stored it."""
+        return bool(self.wipe_every_ms or self.raid_every_ms or self.order_loss_rate)
 
     def options(self) -> dict[str, Any]:
         """Return all options without the seed."""
@@ -122,12 +147,19 @@ class Scenario:
         return [f"{item.name:<24} {getattr(self, item.name)}" for item in fields(self)]
 
 
-# A fleet of one version without accounts.
+# One region, whose operators stop nothing and publish everything again at the end.
+TIDY: dict[str, Any] = {
+    "untidy": False, "regions": 1, "miss_rate": 0.0, "absence_rate": 0.0, "newer_file_rate": 0.0,
+    "empty_state_rate": 0.0, "rescope_rate": 0.0, "fall_back_rate": 0.0, "old_floors_rate": 0.0,
+    "drill_every_ms": 0, "compact_every_ms": 0, "restart_peers_every_ms": 0, "new_pod_every_ms": 0,
+}  # fmt: skip
+
+# Such a fleet of one version without accounts.
 PLAIN: dict[str, Any] = {
     "accounts": "none", "move_every_ms": 0, "evict_every_ms": 0, "old_sidecars": 0,
     "old_authorities": 0, "hostile": "mixed", "hostile_every_ms": 0, "hostile_neighbour": False,
     "accomplice": False, "instances_max": 0, "few_copies": False, "order_loss_rate": 0.0,
-    "downgrade_every_ms": 0,
+    "downgrade_every_ms": 0, **TIDY,
 }  # fmt: skip
 
 # A small world in which nothing goes wrong: what planted bugs and shrunken failures start from.
@@ -256,6 +288,7 @@ def draw(seed: int, rng: Random, **fixed: Any) -> Scenario:
         **_pods(seed, ttl_ms),
     }
     options |= _rounds(seed, options)
+    options |= _untidy(seed, options, fixed)
     unknown = fixed.keys() - options.keys()
     assert not unknown, f"no such option: {sorted(unknown)}"
     return Scenario(**(options | fixed))
@@ -307,4 +340,43 @@ def _rounds(seed: int, drawn: dict[str, Any]) -> dict[str, Any]:
         options["lie"] = "short-beats"
     if rng.random() < 0.1 and ttl_ms == max(TTLS_MS):  # reports become due by their age
         options["faults_ms"] = LONG_MS
+    return options
+
+
+def _untidy(seed: int, drawn: dict[str, Any], fixed: dict[str, Any]) -> dict[str, Any]:
+    """Draw untidy operators and regions, also separately. Such operators sign more often."""
+    rng, ttl_ms = Random(f"operators {seed}"), drawn["ttl_ms"]
+    if not fixed.get("untidy", rng.random() < UNTIDY_RATE):
+        return TIDY
+    options = {
+        "untidy": True,
+        "regions": fixed.get("regions", rng.choice((1, 1, 2))),
+        "miss_rate": rng.choice((0.2, 0.5)),
+        "absence_rate": rng.choice((0.1, 0.3, 0.3)),
+        "newer_file_rate": rng.choice((0.0, 0.5, 1.0, 1.0)),
+        "empty_state_rate": rng.choice((0.0, 0.0, 0.5)),
+        "rescope_rate": rng.choice((0.0, 1.0, 1.0)),
+        "fall_back_rate": rng.choice((0.0, 0.5, 1.0)),
+        "old_floors_rate": rng.choice((0.0, 0.0, 0.5)),
+        "drill_every_ms": rng.choice((0, 2 * ttl_ms)),
+        "restart_peers_every_ms": rng.choice((0, 4 * ttl_ms, 4 * ttl_ms)),
+        "new_pod_every_ms": rng.choice((0, 0, 4 * ttl_ms)),
+        "advance_every_ms": ttl_ms // rng.choice((1, 2)),
+        "rotate_every_ms": ttl_ms * rng.choice((0, 2, 2, 3)),
+        "rotated": rng.choice((*ROTATED, "epoch", "epoch", "any", "any")),
+        "faults_ms": min(drawn["faults_ms"], 9 * ttl_ms),
+    }
+    if rng.random() < 0.4:
+        options |= {
+            "compact_every_ms": 2 * ttl_ms,
+            "halt_every_ms": 2 * ttl_ms,
+            "clear_every_ms": ttl_ms,
+        }
+        options |= {"old_sidecars": 0, "old_authorities": 0}  # which cannot read a compaction
+    else:
+        options["compact_every_ms"] = 0
+    if options["regions"] > 1:  # each has one authority and one sidecar, to keep the run cheap
+        options |= {"authorities": 2, "beat_threshold": 1, "sidecars": 2, "standbys": 0}
+    if rng.random() < 0.8:  # after these faults, operators publish all again, which hides gaps
+        options |= {"wipe_every_ms": 0, "raid_every_ms": 0, "order_loss_rate": 0.0}
     return options

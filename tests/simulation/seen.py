@@ -65,6 +65,8 @@ class Seen:
         in_force: Digests of the epoch and the orders of the latest snapshot, and since when.
         ticked: Both clocks at the last tick.
         stepped_ns: True time of the last tick that found the clocks apart, -1 for never.
+        first_report: When this process made its first report, or None.
+        refusals: Rounds in a row in which it refused a chain of epochs without a cause.
         misdated: The latest beat with a date in the future that gave this process a lease. None if
             there is none, or if a newer beat has shown by its date that the clock was corrected.
     """
@@ -98,6 +100,8 @@ class Seen:
     in_force: tuple[tuple[str, str], int] = (("", ""), 0)
     ticked: Now | None = None
     stepped_ns: int = -1
+    first_report: Made | None = None
+    refusals: int = 0
     misdated: Beat | None = None
 
     def restarted(
@@ -105,12 +109,13 @@ class Seen:
     ) -> None:
         """Drop what a new process doesn't know."""
         self.process, self.version = process, trust.version
-        if stored is None:
+        if stored is None or stored.trust.version < trust.version:
             self.since = trust.version
         self.rounds.clear()
         self.sent.clear()
         self.lease, self.holds, self.ticked, self.stepped_ns = None, (), None, -1
         self.heard, self.conflicts, self.misdated = {}, [], None
+        self.first_report, self.refusals = None, 0
         self._order(NO_HALTS)
         self.ahead, self.fetched, self.proved = {}, set(), {}
         self.forget(-1)
@@ -210,20 +215,29 @@ class Seen:
         if known:
             self._order(self.orders.union(known))
 
+    def read_earlier_keys(self, truth: Truth, taken: OrderSet) -> None:
+        """Record the orders that it can verify only because it has read earlier trust documents.
+
+        That takes some rounds, so they count from when the sidecar has taken them. T2 checks them.
+        """
+        late = [one for one in taken.orders if not truth.readable(one, self.since, self.version)]
+        self._order(self.orders.union(late))
+
     def hinted(self, truth: Truth, raw: bytes) -> None:
         """Record the content of a hint, which counts only if it is a halt."""
-        if raw in truth.orders and truth.orders[raw].body.clears is None:
+        if raw in truth.orders and truth.orders[raw].body.action == "halt":
             self.ordered(truth, (raw,))
 
     def _order(self, orders: OrderSet) -> None:
-        if orders.seq != self.orders.seq:
+        if orders is not self.orders:
             self.orders = orders
             # Reckoned here once more: the code under test has its own opinion about both.
             self.cleared = frozenset(o.body.clears for o in orders.orders if o.body.clears)
+            self.cleared |= {*orders.compaction.halts, *orders.compaction.quarantines}
             self.active = tuple(
                 order
                 for order in orders.orders
-                if order.body.clears is None
+                if order.body.action == "halt"
                 and order.body.scope.kind != "drill"
                 and order.body.halt_id not in self.cleared
             )

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from tests.simulation.scenario import CALM, Scenario
+from tests.simulation.scenario import CALM, TIDY, Scenario
 
 SEEDS = 6  # per candidate
 RUNS_MAX = 1500  # some minutes
@@ -97,6 +97,8 @@ def _impossible(options: dict[str, Any]) -> bool:
     return bool(
         options["quorum"] > options["peers"]
         or options["beat_threshold"] > options["authorities"]
+        or (options["regions"] > 1 and options["beat_threshold"] > 1)
+        or (not options["untidy"] and any(options[name] != TIDY[name] for name in TIDY))
         or (nonce and not options["reports"])
         or (options["wild_clocks"] and options["freshness"] != "nonce")
     )

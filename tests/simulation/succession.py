@@ -29,6 +29,8 @@ def check_trust(look: Look) -> None:
         t3_stored_before_used(look, version)
         seen.adopted(look.truth.trusts[seen.version], look.truth.trusts[version], look.true_ns)
     t2_orders_were_signed_by_those_who_may(look)
+    if seen.since > 1:
+        seen.read_earlier_keys(look.truth, look.snapshot.orders)
 
 
 def check_lease(look: Look, lease: Lease) -> None:
@@ -70,11 +72,11 @@ def t2_root_signed_it(truth: Truth, name: str, version: int, sha256: str) -> Non
 def t2_orders_were_signed_by_those_who_may(look: Look) -> None:
     """T2: an accepted order was signed with keys that had the role then."""
     seen = look.seen
-    for order in look.snapshot.orders.orders:
+    for order in look.snapshot.orders.with_drills:
         if order.sha256 not in seen.taken:
             seen.taken.add(order.sha256)
             judge = look.truth.permitted if look.clocks.wild else look.truth.readable
-            if not judge(order, seen.since, seen.version):
+            if not judge(order, 1, seen.version):
                 violated("T2", f"{look.name} takes an order of keys without the role")
 
 

@@ -22,6 +22,7 @@ from sidecar.core.reason import Reason
 from tests.paths import ROOT
 from tests.simulation import __main__ as command
 from tests.simulation.actors import PERMIT
+from tests.simulation.catching_up.planted import FALL_BACK, PLANTED_IN_CATCHING_UP, REGIONS
 from tests.simulation.links import Links
 from tests.simulation.network import Network
 from tests.simulation.planted import HOSTILE, PLANTED, Planted
@@ -37,7 +38,7 @@ CAUGHT_WITHIN = 200  # seeds
 # blobs that no peer kept (423). The others are there to cover much.
 PINNED = (4, 18, 423, 2026121890, 2894782317, *range(1000, 1016))
 FRESH = 6
-BUGS = (*PLANTED, *PLANTED_IN_PODS, *PLANTED_IN_ROUNDS)
+BUGS = (*PLANTED, *PLANTED_IN_PODS, *PLANTED_IN_ROUNDS, *PLANTED_IN_CATCHING_UP)
 
 
 @cache
@@ -359,9 +360,29 @@ def test_every_kind_of_machine_fault_happens() -> None:
     pytest.fail(f"never happened: {missing}")
 
 
+def test_untidy_operators_do_all_that_they_may() -> None:
+    """An option without an effect would hide errors."""
+    told: list[str] = []
+    options = {**FALL_BACK, **REGIONS, "absence_rate": 0.2, "empty_state_rate": 0.5,
+               "rescope_rate": 1.0, "old_floors_rate": 0.5, "drill_every_ms": 2000,
+               "halt_every_ms": 2000, "clear_every_ms": 1000, "restart_peers_every_ms": 3000,
+               "new_pod_every_ms": 3000, "compact_every_ms": 2000}  # fmt: skip
+    missing = {"stop sidecar", "stop authority", "file 1", "file 3", "empty state folder",
+               "restart peer", "by a new pod", "misses region 1", "misses region 2", "peers repair",
+               "for all services", "for embed", "renewed", "floor: None", "halt of drill",
+               "clear of", "compaction"}  # fmt: skip
+    for seed in range(30):
+        outcome = run(seed, told.append, **{**CALM, **options})
+        assert outcome.violation is None, command.report(outcome)
+        missing -= {words for words in missing if any(words in line for line in told)}
+        if not missing:
+            return
+    pytest.fail(f"never happened: {missing}")
+
+
 def test_one_seed_gives_the_same_trace_with_any_hash_seed() -> None:
     other = "1" if os.environ.get("PYTHONHASHSEED") == "0" else "0"
-    assert digest_in_a_process(other) == once(1001).digest
+    assert digest_in_a_process(other) == once(1001, untidy=True, regions=2).digest
 
 
 def test_different_seeds_give_different_traces() -> None:
@@ -369,7 +390,7 @@ def test_different_seeds_give_different_traces() -> None:
 
 
 def digest_in_a_process(hash_seed: str) -> str:
-    code = "from tests.simulation.run import run; print(run(1001).digest)"
+    code = "from tests.simulation.run import run\nprint(run(1001, untidy=True, regions=2).digest)"
     done = subprocess.run(
         [sys.executable, "-c", code],
         cwd=ROOT,

@@ -198,7 +198,7 @@ class Thief:
 
     def _publish(self, keys: int) -> trust.Mark:
         truth = self._truth
-        newest = truth.epochs[max(truth.epochs)]
+        newest = truth.newest_epoch
         if keys > 1 and self._world.rng.random() < 0.5:  # on top of what it made before
             newest = max(truth.by_sha.values(), key=lambda item: item.seq)
         raw, blob, rule = next_epoch(
@@ -208,7 +208,7 @@ class Thief:
         sealed = envelope.parse(raw, epoch.MAX_BYTES)
         sha256 = canonical.digest(sealed.unverified_payload)
         if keys == 2:
-            truth.epoch_signed(raw, rule, self._world.now_ns, meant=False)
+            truth.epoch_signed(raw, (blob, ROUTES), rule, self._world.now_ns, meant=False)
         domain = truth.trust.domain
         for peer in self._some():
             for content in (blob, ROUTES):

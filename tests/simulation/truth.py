@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec import UNSET
 
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import Now
@@ -75,6 +76,7 @@ class Truth:
         held: Role -> the keys that count under the newest one, in the hands of their owners.
         ever: The same, with those that no longer count.
         epochs: Number -> the epoch that people meant by it.
+        contents: Key on the peers -> the genuine envelope of an epoch, or a blob.
         by_sha: Digest -> any epoch with enough signatures, also a thief's.
         proofs: Bytes of a proof that an authority made -> digests of its beat and its report.
         reports: Digest of a report -> who made it when.
@@ -85,12 +87,13 @@ class Truth:
         nonces: The start of a nonce -> who drew it when.
         leaves: A leaf under a fleet root -> the report or nonce that it proves to be older.
         groups: Bytes of a leaf group that an authority made -> its root, and its leaves by index.
-        halts: Every order.
+        halts: Every order but the compactions, so that it shows what these must not change.
         pinned: The largest set of them that a beat named.
         stolen: Whether somebody else has signed with a beat key.
         forked: Whether somebody else has signed with enough epoch keys: two epochs of one number
             contradict each other, and whoever saw both is right to serve nobody until a clear.
         troubled_ns: When the last order came, a rotation, or an epoch that ends another at once.
+        incomplete: Whether a command has missed a region, which was not repaired yet.
         committed: Beats by issuer and number that w peers acknowledged.
         restored: Issuers that went on from an older state file.
         signed_by: Issuer and number of a beat -> name of the machine that signed it.
@@ -111,6 +114,7 @@ class Truth:
         self.wholes: dict[bytes, bytes] = {}  # short form of a beat -> its envelope
         self.vouched: dict[Named, dict[str, tuple[int, int]]] = {}
         self.epochs: dict[int, Epoch] = {}
+        self.contents: dict[str, bytes] = {}
         self.by_sha: dict[str, Epoch] = {}
         self.signers: dict[str, frozenset[str]] = {}  # digest of an epoch or order -> key ids
         self.rules: dict[str, str] = {}  # digest of an epoch -> name of its rule
@@ -129,7 +133,7 @@ class Truth:
         self.leaves: dict[str, Made] = {}
         self.groups: dict[bytes, tuple[str, dict[int, str]]] = {}
         self.numbers: set[tuple[str, int]] = set()  # issuer and number of each beat of its own
-        self.stolen = self.forked = False
+        self.stolen = self.forked = self.incomplete = False
         self.troubled_ns = -1
         self.committed: set[tuple[str, int]] = set()
         self.restored: set[str] = set()
@@ -152,7 +156,27 @@ class Truth:
         self.trusts[self.trust.version] = self.trust
         self.troubled_ns = now_ns
         self._know_keys(self.trust)
+        floor = self.trust.body.floors.epoch
+        if floor is not None and not self.is_signed(self.newest_epoch.sha256, self.trust.version):
+            self.epochs = {seq: one for seq, one in self.epochs.items() if seq <= floor.seq}
         return self.trust
+
+    @property
+    def newest_epoch(self) -> Epoch:
+        """The latest epoch of the operators that no trust document has ended."""
+        return self.epochs[max(self.epochs)]
+
+    @property
+    def includes_the_service(self) -> bool:
+        """Whether the scope of that epoch includes the service of the sidecars."""
+        services = self.newest_epoch.predicate.scope.services
+        return not services or "model" in services
+
+    def is_signed(self, sha256: str, version: int) -> bool:
+        """Return whether enough epoch keys of a trust document have signed an epoch."""
+        doc = self.trusts[version]
+        signers = self.signers.get(sha256, frozenset()) & doc.keys[Role.EPOCH].keys()
+        return len(signers) >= doc.role_keys(Role.EPOCH).threshold
 
     def beat_signed(
         self,
@@ -203,11 +227,14 @@ class Truth:
         times = sorted((pair[dated] for pair in self.vouched.get(named, {}).values()), reverse=True)
         return times[need - 1] if len(times) >= need else -1
 
-    def epoch_signed(self, raw: bytes, rule: str, now_ns: int, *, meant: bool = True) -> Epoch:
+    def epoch_signed(
+        self, raw: bytes, blobs: Iterable[bytes], rule: str, now_ns: int, *, meant: bool = True
+    ) -> Epoch:
         """Record an epoch with enough signatures.
 
         Args:
             raw: Its envelope.
+            blobs: What it names.
             rule: Name of the only rule of its policy.
             now_ns: True time.
             meant: Whether people did that, or a thief.
@@ -215,6 +242,8 @@ class Truth:
         sealed = envelope.parse(raw, epoch.MAX_BYTES)
         made = Epoch(canonical.digest(sealed.unverified_payload), epoch.parse_unverified(raw))
         if meant:
+            if self.epochs and not self.includes_the_service:
+                self.troubled_ns = now_ns
             self.epochs[made.seq] = made
         self.forked = self.forked or not meant
         self.by_sha[made.sha256] = made
@@ -222,7 +251,10 @@ class Truth:
         self.signers[made.sha256] = frozenset(key for key, _ in sealed.signatures)
         if made.predicate.activation.mode == "immediate" or not meant:
             self.troubled_ns = now_ns
-        self.epochs_by_key[redis_keys.epoch_key(self.trust.domain, made.sha256)] = (made, raw)
+        domain = self.trust.domain
+        key = redis_keys.epoch_key(domain, made.sha256)
+        self.epochs_by_key[key], self.contents[key] = (made, raw), raw
+        self.contents |= {redis_keys.blob_key(domain, canonical.digest(one)): one for one in blobs}
         return made
 
     def order_signed(self, raw: bytes, now_ns: int) -> Order:
@@ -232,7 +264,8 @@ class Truth:
         self.signers[order.sha256] = frozenset(key for key, _ in sealed.signatures)
         self.orders[order.raw] = order
         self.troubled_ns = now_ns
-        self.halts = self.halts.union((order,))
+        if order.body.compaction is UNSET:
+            self.halts = self.halts.union((order,))
         return order
 
     def readable(self, order: Order, since: int, version: int) -> bool:
@@ -244,18 +277,16 @@ class Truth:
         inputs = (order.sha256, since, version)
         known = self._readable.get(inputs)
         if known is None:
-            roles = (Role.HALT, Role.EPOCH, Role.ROOT) if order.body.clears is None else (
-                Role.RESUME,
-            )  # fmt: skip
-            known = any(self._enough(order, role, since, version) for role in roles)
+            known = any(self._enough(order, role, since, version) for role in _roles(order))
+            if order.body.compaction is not UNSET:
+                known = known and order.body.compaction.trust_version <= version
             self._readable[inputs] = known
         return known
 
     def permitted(self, order: Order, since: int, version: int) -> bool:
         """Return whether keys may sign an order; with wrong clocks, their expiry is ignored."""
         early = replace(order, body=msgspec.structs.replace(order.body, issued_at=0))
-        roles = (Role.RESUME,) if order.body.clears else (Role.HALT, Role.EPOCH, Role.ROOT)
-        return any(self._enough(early, role, since, version) for role in roles)
+        return any(self._enough(early, role, since, version) for role in _roles(order))
 
     def _enough(self, order: Order, role: Role, since: int, version: int) -> bool:
         now = self.trusts[version]
@@ -282,3 +313,7 @@ class Truth:
         """Return the digests of beat and report for the genuine proofs in a reply."""
         raws = (raw for values in found.values() for raw in values)
         return [self.proofs[raw] for raw in raws if raw in self.proofs]
+
+
+def _roles(order: Order) -> tuple[Role, ...]:
+    return (Role.RESUME,) if order.body.action == "clear" else (Role.HALT, Role.EPOCH, Role.ROOT)

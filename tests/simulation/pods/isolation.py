@@ -13,6 +13,11 @@ report, and then writes it again.
 
 P2 and P3 count a peer as disturbed while the hostile pod writes to it with the shared account. A
 hostile pod may take the places of new pods of its own service, and delay other new pods.
+
+Authorities order the processes of an instance by the dates of their reports. If a clock was set
+back between two of them, the later one counts when the earlier one has been silent for a while.
+A pod that was surplus gets a place with any of its reports, and its name is read again some beats
+later. Rows are not checked during these two delays.
 """
 
 from collections import Counter
@@ -22,9 +27,10 @@ from sidecar.core.follower.follower_config import JITTER
 from sidecar.core.follower.reply_verifier import FORGERIES_MAX
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.issuer.fleet import Member
+from sidecar.core.issuer.reading.pod_reads import POSTPONED_READS
 from sidecar.core.lease.lease import PPM
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects.halt import Order
+from sidecar.core.objects.halt import NO_HALTS, Order
 from tests.simulation.actors import SimulatedSidecar
 from tests.simulation.authority import SimulatedAuthority
 from tests.simulation.look import violated
@@ -60,6 +66,7 @@ class Isolation:
         self._sidecars = sidecars
         self._hostile = hostile
         self._repeat_ns = (LACK_SEEN_MS + scenario.ttl_ms) * NS_PER_MS
+        self._search_ns = (POSTPONED_READS + BEATS) * scenario.interval_ms * NS_PER_MS
         self._holders: dict[bytes, set[PeerId]] = {}  # an order -> the peers that have taken it
         self._forged: Counter[PeerId] = Counter()  # how many invalid ones each has taken
         self._covered: dict[tuple[str, str], int] = {}  # authority and sidecar -> true time
@@ -110,9 +117,15 @@ class Isolation:
             violated("P2", f"{authority.name} leaves {sidecar.name} out for another service")
 
     def _check_row(self, authority: SimulatedAuthority, sidecar: SimulatedSidecar) -> None:
+        row = next(member for member in authority.covered if member.name == sidecar.instance)
+        if self._waits_for_silence(authority, sidecar, row):
+            self._promise.outdated_ns[sidecar.name] = self._world.now_ns
+            return
+        crowded_ns = self._promise.crowded_ns.get(sidecar.name)
+        if crowded_ns is not None and self._world.now_ns - crowded_ns < self._search_ns:
+            return
         if not self._promise.is_heard(sidecar, authority, self._promise.long_ns):
             return
-        row = next(member for member in authority.covered if member.name == sidecar.instance)
         has_lost = self._promise.has_evicted(self._repeat_ns)
         if self._scenario.hostile_every_ms:
             self.p2_a_row_shows_its_own_pod(authority.name, sidecar, row, has_lost=has_lost)
@@ -120,6 +133,21 @@ class Isolation:
             self.f2_a_row_is_current(authority, sidecar, row)
             if (age_ms := self._age_ms(row)) > REPORT_MS + self._scenario.ttl_ms:
                 violated("F3", f"the report of {sidecar.name} is {age_ms:.0f} ms old")
+
+    def _waits_for_silence(
+        self, authority: SimulatedAuthority, sidecar: SimulatedSidecar, row: Member
+    ) -> bool:
+        """Return whether a row has shown an ended process with a later date, and not for long."""
+        made = self._truth.reports.get(row.report.sha256)
+        if made is None or made.process == sidecar.seen.process:
+            return False
+        first = sidecar.seen.first_report
+        if first is None or row.report.body.sent_at < first.now.wall:
+            return False
+        waited_ns = min(
+            row.age_ms(authority.clocks.now().boot) * NS_PER_MS, self._world.now_ns - first.true_ns
+        )
+        return waited_ns < authority.fleet.silent_ns + self._search_ns
 
     def f2_a_row_is_current(
         self, authority: SimulatedAuthority, sidecar: SimulatedSidecar, row: Member
@@ -172,13 +200,18 @@ class Isolation:
         for sidecar in self._sidecars:
             seen = sidecar.seen
             if (
-                order.sha256 not in {known.sha256 for known in sidecar.snapshot.orders.orders}
+                order not in sidecar.snapshot.orders.with_drills
+                and not self._is_replaced(order)
                 and self._promise.reaches(sidecar, peers, age_ns)
                 and self._truth.readable(order, seen.since, seen.version)
                 and self._is_valid_everywhere(order)
             ):
                 age_ms = age_ns / NS_PER_MS
                 violated("O1", f"{sidecar.name} lacks an order that is {age_ms:.0f} ms old")
+
+    def _is_replaced(self, order: Order) -> bool:
+        """Return whether operators have signed a compaction that stands for an order."""
+        return NO_HALTS.union(self._truth.orders.values()).is_replaced(order)
 
     def _is_valid_everywhere(self, order: Order) -> bool:
         """Return whether no sidecar has to adopt another trust document before it can obey."""
