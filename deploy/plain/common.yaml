@@ -345,7 +345,7 @@ data:
     # AUTH needs no permission. The messages on the channel contain no data.
     user default reset
     user reader reset on #@READER@ %R~eg:{@DOMAIN@}:* &eg:{@DOMAIN@}:push -@all +get +hget +hvals +echo +ping +subscribe +unsubscribe (%RW~eg:{@DOMAIN@}:reports %RW~eg:{@DOMAIN@}:heads -@all +hset)
-    user writer reset on #@WRITER@ %RW~eg:{@DOMAIN@}:* &eg:{@DOMAIN@}:push -@all +get +mget +getrange +pttl +strlen +hget +hmget +hlen +hstrlen +hkeys +hrandfield +hvals +hscan +scan +echo +ping +info +time +client|no-evict +set +hset +publish (%RW~eg:{@DOMAIN@}:reports %RW~eg:{@DOMAIN@}:heads %RW~eg:{@DOMAIN@}:halts %RW~eg:{@DOMAIN@}:pod:* %RW~eg:{@DOMAIN@}:proof:* %RW~eg:{@DOMAIN@}:leaves:* %RW~eg:{@DOMAIN@}:index:* -@all +hdel +del +unlink)
+    user writer reset on #@WRITER@ %RW~eg:{@DOMAIN@}:* &eg:{@DOMAIN@}:push -@all +get +mget +getrange +pttl +strlen +hget +hmget +hlen +hstrlen +hkeys +hrandfield +hvals +hscan +scan +echo +ping +info +time +client|no-evict +set +hset +publish (%RW~eg:{@DOMAIN@}:reports %RW~eg:{@DOMAIN@}:heads %RW~eg:{@DOMAIN@}:pod:* %RW~eg:{@DOMAIN@}:proof:* %RW~eg:{@DOMAIN@}:leaves:* %RW~eg:{@DOMAIN@}:index:* -@all +hdel +del +unlink) (%RW~eg:{@DOMAIN@}:halts -@all +hdel)
     user viewer reset on #@VIEWER@ %R~eg:{@DOMAIN@}:* &eg:{@DOMAIN@}:push -@all +get +mget +getrange +pttl +strlen +hget +hmget +hlen +hstrlen +hkeys +hrandfield +hvals +hscan +scan +echo +ping +info +time +client|no-evict +subscribe +unsubscribe
     user operator reset on #@OPERATOR@ -@all +echo +ping +acl|load
     user @DOMAIN@/@SERVICE@ reset on #@PASSWORD@ %R~eg:{@DOMAIN@}:trust:* %R~eg:{@DOMAIN@}:epoch:* %R~eg:{@DOMAIN@}:blob:* %R~eg:{@DOMAIN@}:beat:* %R~eg:{@DOMAIN@}:short:* %R~eg:{@DOMAIN@}:build:* %R~eg:{@DOMAIN@}:governance:* %R~eg:{@DOMAIN@}:head &eg:{@DOMAIN@}:push -@all +get +mget +echo +ping +subscribe +unsubscribe (%R~eg:{@DOMAIN@}:halts %R~eg:{@DOMAIN@}:proof:*:claims -@all +hlen +hvals) (%R~eg:{@DOMAIN@}:leaves:* %R~eg:{@DOMAIN@}:index:* %R~eg:{@DOMAIN@}:proof:* %R~eg:{@DOMAIN@}:heads -@all +hget) (%RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:report %RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:nonce %RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:log:? %RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:log:?? %RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:log:??? %RW~eg:{@DOMAIN@}:pod:@SERVICE@:????????????????????????????????:log:???? -@all +get +psetex)
@@ -1186,7 +1186,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-1
       annotations:
-        checksum/config: 24e64b4d3dd1677fb2560dc130da44316de3139403421cab79f1ff06f650f2bc
+        checksum/config: b6bf6b287dc7d327779dcb983b1fa5dcb7ece407672c6e64c7e4c419e182b467
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -1293,7 +1293,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-2
       annotations:
-        checksum/config: 24e64b4d3dd1677fb2560dc130da44316de3139403421cab79f1ff06f650f2bc
+        checksum/config: b6bf6b287dc7d327779dcb983b1fa5dcb7ece407672c6e64c7e4c419e182b467
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -1400,7 +1400,7 @@ spec:
         app.kubernetes.io/part-of: epochgate
         app.kubernetes.io/instance: epochgate-peer-3
       annotations:
-        checksum/config: 24e64b4d3dd1677fb2560dc130da44316de3139403421cab79f1ff06f650f2bc
+        checksum/config: b6bf6b287dc7d327779dcb983b1fa5dcb7ece407672c6e64c7e4c419e182b467
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false

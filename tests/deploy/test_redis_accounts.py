@@ -166,7 +166,7 @@ async def test_a_denied_report_does_not_spoil_what_is_read(server: ValkeyServer)
     reader.close()
 
 
-def test_the_writer_can_delete_only_reports_and_proofs(
+def test_the_writer_can_delete_only_reports_proofs_and_single_orders(
     clients: dict[str, redis.Redis],
 ) -> None:
     writer = clients["writer"]
@@ -176,7 +176,8 @@ def test_the_writer_can_delete_only_reports_and_proofs(
     run(writer, ("DEL", redis_keys.proofs_key("example", "0" * 64)))
     halts = redis_keys.halts_key("example")
     run(writer, ("HSET", halts, "a", "b"))
-    for command in (("HDEL", halts, "a"), ("DEL", halts)):
+    run(writer, ("HDEL", halts, "a"))
+    for command in (("UNLINK", halts), ("DEL", halts)):
         with pytest.raises(redis.exceptions.NoPermissionError):
             run(writer, command)
 
