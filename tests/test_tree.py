@@ -81,6 +81,8 @@ TESTED_ELSEWHERE = {
     "sidecar/cli/local_fleet/peer_accounts.py": "tests/peers/test_changing_account.py",
     "sidecar/cli/peers": "tests/cli/peers/test_commands.py, as a command",
     "sidecar/core/issuer/reading/batches.py": "tests/core/issuer/reading, through the readers",
+    "sidecar/cli/halt/drills.py": "tests/cli/halt/test_compacting.py, as a command",
+    "sidecar/core/follower/earlier_keys.py": "tests/core/follower/test_follower_catching_up.py",
     "sidecar/randomness.py": "everything that makes a key: tests/processes",
 }
 

@@ -1,7 +1,6 @@
 """An operator who signs with the functions of the commands, and does what they advise."""
 
 import itertools
-from contextlib import suppress
 
 from sidecar.authority.signing import object_signer, peer_objects, trust_draft, trust_edits
 from sidecar.authority.signing.epoch_plan import EpochPlan
@@ -9,7 +8,6 @@ from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.trust_floors import FleetState, next_floors
 from sidecar.core.objects import compaction, halt, trust
 from sidecar.core.objects.trust import Role
-from sidecar.core.reason import ProtocolError
 from tests import builders
 from tests.core.issuer_world import HALTS, TRUST
 
@@ -29,14 +27,11 @@ class Operator:
             peer.run(commands)
 
     def read_orders(self):
-        orders = []
-        for raw in {
-            raw
-            for peer in self._world.peers.values()
-            for raw in peer.hashes.get(HALTS, {}).values()
-        }:
-            with suppress(ProtocolError):
-                orders.append(halt.open_order(raw, self.trust, self._now))
+        """Return the valid orders, and like the commands also the halts of revoked keys."""
+        orders, hashes = [], (peer.hashes.get(HALTS, {}) for peer in self._world.peers.values())
+        for order in map(halt.parse_unverified, {raw for one in hashes for raw in one.values()}):
+            if order.body.action == "halt" or not halt.is_void(order, self.trust):
+                orders.append(order)
         return halt.NO_HALTS.union(orders)
 
     def issue_epoch(self):
@@ -102,7 +97,9 @@ class Operator:
         body = edit(trust_draft.next_draft(self.trust, self._now).body)
         issuer = self._world.issuer
         beats = {issuer.key_change.config.key_id: issuer.state.used}
-        fleet = FleetState(self.epoch, b"", beats, self.read_orders().orders)
+        fleet = FleetState(
+            self.epoch, b"", beats, self.read_orders().without_void(self.trust).orders
+        )
         floors = next_floors(fleet, self.trust.body.floors, trust.build_unsigned(body), self._now)
         draft = trust_draft.Draft(trust_edits.set_floors(body, floors), {})
         draft = trust_draft.sign(self.trust, draft, [*self.keys[Role.ROOT], *new_roots], self._now)

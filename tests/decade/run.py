@@ -124,10 +124,12 @@ class Domain:
         peer = world.peers[PEERS[0]]
         sizes = [len(raw) + len(raw) // 8 + peer_usage.KEY_BYTES for raw in peer.strings.values()]
         document = envelope.parse(self.operator.trust.raw, trust.MAX_BYTES).unverified_payload
+        listed = state.halts.compaction
         drills = self.resident.follower.snapshot.orders.drills
         for name, size, limit in (
             ("orders on a peer", len(peer.hashes.get(HALTS, ())), halt.ORDERS_MAX),
-            ("IDs in the compaction", len(state.halts.compaction.halts), halt.ENDED_HALTS_MAX),
+            ("halts in the compaction", len(listed.halts), halt.ENDED_HALTS_MAX),
+            ("other IDs in it", len(listed.quarantines), halt.ENDED_QUARANTINES_MAX),
             ("drills in a sidecar", len(drills), halt.DRILLS_KEPT),
             ("instances on a peer", len(peer.hashes.get(REPORTS, ())), 4096),
             ("trust documents", len(state.documents), DOCUMENTS_MAX),

@@ -13,4 +13,4 @@ def test_the_gates_serve_after_each_routine_and_orders_do_not_pile_up(monkeypatc
     result = run(days=600, drills_a_day=2)
     assert (result.drills, len(result.halts_ms)) == (1200, 86)
     assert result.peaks["orders on a peer"][0] <= 2 * 16 + 8
-    assert result.peaks["IDs in the compaction"][0] > 64
+    assert result.peaks["halts in the compaction"][0] > 64

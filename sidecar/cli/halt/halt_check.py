@@ -27,9 +27,10 @@ from sidecar.cli.output.next_command import FLEET_OPTIONS
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core.objects import report
-from sidecar.core.objects.trust import Role
+from sidecar.core.objects.trust import Role, Trust
 from sidecar.fleet_view.names import list_names
 from sidecar.randomness import fresh_bytes
+from sidecar.signer import Signer
 from sidecar.sync.redis_client import Peer
 
 ID_BYTES = 16
@@ -74,44 +75,52 @@ def halt_check(
     """
     target = options.resolve()
     signers = load_keys(keys)
-
-    async def job(peers: Sequence[Peer]) -> tuple[Quoted, CommandReader, Reach]:
-        now = clock.now()
-        trust = await peer_objects.find_newest_trust(peers, target.trust, now.wall)
-        only = [service] if service else []
-        quorum = trust.body.quorum
-        watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT], quorum=quorum)
-        members = await watch.read(now)
-        services = {member.report.body.service for member in members}
-        if len(watch.failures) == len(peers):
-            why = explain_failures(watch.failures)
-            what = "returned the reports" if watch.has_wrong_account else "answered"
-            raise CliError(f"halt-check: no peer {what} {why}", console.UNAVAILABLE)
-        if service is not None and service not in services:
-            await _warn_of_silent_service(peers, trust.domain, service)
-        challenge = _fresh_challenge()
-        answering = [peer for peer in peers if peer.id not in watch.failures]
-        request = _drill(challenge, service)
-        request = await prepare_drill(answering, trust, request, None if service else members)
-        order = object_signer.make_order(trust, _fresh_challenge(), request, signers, now.wall)
-        loop = asyncio.get_running_loop()
-        began_s = loop.time()
-        results = await publish_order(peers, trust, order)
-        if peer_objects.OK not in results.values():
-            why = explain_failures(results)
-            raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
-        ends_s = began_s + timeout_ms / 1000
-        again = ("halt-check", *(("--service", service) if service else ()))
-        reach = Reach(results, quorum, quorum.w, again, (*FLEET_OPTIONS, "--key", "--timeout"))
-        return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch, reach
-
     try:
-        quoted, reader, reach = target.run(job)
+        quoted, reader, reach = target.run(
+            lambda peers: _run_drill(peers, target.trust, signers, service, timeout_ms)
+        )
     except CeremonyError as error:
         raise CliError(f"halt-check: {error}", console.BAD_DATA) from None
     _print_quotes(quoted, reader.gaps, reach, output)
     reach.check("halt-check", "and a halt would not reach it either")
     _check_quotes(quoted, reader, timeout_ms)
+
+
+async def _run_drill(
+    peers: Sequence[Peer],
+    pinned: Trust,
+    signers: Sequence[Signer],
+    service: str | None,
+    timeout_ms: int,
+) -> tuple[Quoted, CommandReader, Reach]:
+    now = clock.now()
+    trust = await peer_objects.find_newest_trust(peers, pinned, now.wall)
+    only = [service] if service else []
+    quorum = trust.body.quorum
+    watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT], quorum=quorum)
+    members = await watch.read(now)
+    services = {member.report.body.service for member in members}
+    if len(watch.failures) == len(peers):
+        why = explain_failures(watch.failures)
+        what = "returned the reports" if watch.has_wrong_account else "answered"
+        raise CliError(f"halt-check: no peer {what} {why}", console.UNAVAILABLE)
+    if service is not None and service not in services:
+        await _warn_of_silent_service(peers, trust.domain, service)
+    challenge = _fresh_challenge()
+    answering = [peer for peer in peers if peer.id not in watch.failures]
+    request = _drill(challenge, service)
+    request = await prepare_drill(answering, trust, request, None if service else members)
+    order = object_signer.make_order(trust, _fresh_challenge(), request, signers, now.wall)
+    loop = asyncio.get_running_loop()
+    began_s = loop.time()
+    results = await publish_order(peers, trust, order)
+    if peer_objects.OK not in results.values():
+        why = explain_failures(results)
+        raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
+    ends_s = began_s + timeout_ms / 1000
+    again = ("halt-check", *(("--service", service) if service else ()))
+    reach = Reach(results, quorum, quorum.w, again, (*FLEET_OPTIONS, "--key", "--timeout"))
+    return await _wait_for_quotes(watch, challenge, service, began_s, ends_s), watch, reach
 
 
 async def _warn_of_silent_service(peers: Sequence[Peer], domain: str, service: str) -> None:

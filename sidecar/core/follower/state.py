@@ -235,7 +235,8 @@ class FollowerState:
         if halts is self.halts:
             return False
         self.halts = halts
-        self._valid_orders = halts.without_void(self._trust)
+        # Void orders that were settled before stay so, and checking them again would delay a halt.
+        self._valid_orders = self._valid_orders.union(orders).without_void(self._trust)
         self.dirty = True
         return True
 

@@ -20,6 +20,7 @@ from tests.console.verify import damage, logs
 from tests.console.verify.command import MALFORMED
 from tests.console.verify.damage import b64
 from tests.console.verify.proof_cases import STRANGERS
+from tests.orders import compacted
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)
@@ -270,6 +271,10 @@ def test_the_set_of_orders_has_the_digest_that_a_sidecar_calculates(verifier):
     call = f"await orderSet(await Promise.all(a.map((raw) => openOrder(raw, trust, {NOW}))))"
     found, expected = outcome(verifier, call, *(o.raw for o in orders)), halt.NO_HALTS.union(orders)
     assert (found["seq"], found["sha256"]) == (4, expected.sha256)
+    expected = expected.union([compacted(expected, TRUST)])
+    found = outcome(verifier, call, *(order.raw for order in expected.orders))
+    assert (found["seq"], found["sha256"]) == (expected.seq, expected.sha256)
+    assert outcome(verifier, call, builders.order_bytes(TRUST, transient=True)) == "EG609"
 
 
 def test_an_earlier_epoch_is_verified_by_the_digest_in_the_next(verifier):

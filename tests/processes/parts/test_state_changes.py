@@ -30,6 +30,7 @@ from sidecar.processes.parts.state_changes import (
     check_after_s,
 )
 from tests import builders
+from tests.orders import TRUST, clear_of, compacted, drill
 
 
 class Recorder:
@@ -258,3 +259,13 @@ def test_a_lease_is_checked_more_often_as_its_end_comes_closer() -> None:
     delays = [check_after_s(running(left_ms), clock.now()) for left_ms in (60_000, 150, -1)]
     assert 20 < delays[0] <= 30
     assert delays[1:] in ([0.1, 1], [1, 1])
+
+
+def test_a_drill_is_recorded_and_so_is_the_end_of_a_halt_whose_clear_was_missed() -> None:
+    watcher, recorder, _ = made()
+    halt, orders = builders.make_order(TRUST), NO_HALTS
+    for order in (halt, drill(2), compacted(NO_HALTS.union([halt, clear_of(halt)]))):
+        orders = orders.union([order])
+        watcher.check_snapshot(replace(CLOSED, orders=orders))
+    found = [(one["action"], one["clears"]) for kind, one in recorder.written if kind == "halt"]
+    assert found == [("halt", None), ("halt", None), ("clear", None), ("clear", halt.body.halt_id)]
