@@ -1,7 +1,8 @@
 """Hold the gate when a beat says to stop, or names orders that are missing here.
 
 A hold remains until its demand is met or its beat is too old to give a lease. Otherwise a peer
-could lift the hold by serving an older beat in the next round.
+could lift the hold by serving an older beat in the next round. It also ends when a newer beat of
+the same authority names more orders, and exactly those that are known here.
 
 If an authority has lost orders, its beats name fewer than are known here, and their digest can no
 longer be compared. The difference is then remembered. When it shrinks, the authority has got an
@@ -52,6 +53,7 @@ class BeatHolds:
         self._state = state
         self._is_live = is_live
         self._demanding: dict[str, Beat] = {}  # by issuer
+        self._settled: dict[str, Beat] = {}  # by issuer, the newest that named the known orders
         self._lags: dict[str, _Lag] = {}  # by issuer
         self.current: tuple[Hold, ...] = ()
 
@@ -69,20 +71,37 @@ class BeatHolds:
     def keep_issuers(self, issuers: Collection[str]) -> None:
         """Forget the earlier beats of all other issuers."""
         self._demanding = {key: beat for key, beat in self._demanding.items() if key in issuers}
+        self._settled = {key: beat for key, beat in self._settled.items() if key in issuers}
         self._lags = {key: lag for key, lag in self._lags.items() if key in issuers}
 
     def _find(self, beats: Iterable[Beat], now: Now) -> tuple[Hold, ...]:
         self._demanding = {
             key: beat for key, beat in self._demanding.items() if self._is_live(beat, now)
         }
+        self._settled = {key: one for key, one in self._settled.items() if self._is_live(one, now)}
         holds: dict[Hold, None] = {}
-        for beat in (*beats, *self._demanding.values()):
+        for beat in self._without_overtaken((*beats, *self._demanding.values())):
             beat_holds = self._state.holds_from_beat(beat) or self._check_lag(beat, now)
             holds |= dict.fromkeys(beat_holds)
             demanding = self._demanding.get(beat.issuer)
             if beat_holds and (demanding is None or _demand_rank(beat) > _demand_rank(demanding)):
                 self._demanding[beat.issuer] = beat
         return tuple(holds)
+
+    def _without_overtaken(self, beats: Collection[Beat]) -> list[Beat]:
+        """Return the beats whose authority has not named more orders since, all known here."""
+        for beat in beats:
+            is_newer = beat.seq >= self._settled.get(beat.issuer, beat).seq
+            if is_newer and not (
+                self._state.count_unnamed(beat) or self._state.holds_from_beat(beat)
+            ):
+                self._settled[beat.issuer] = beat
+        return [
+            beat
+            for beat in beats
+            if (settled := self._settled.get(beat.issuer, beat)).seq <= beat.seq
+            or settled.body.halts.seq <= beat.body.halts.seq
+        ]
 
     def _check_lag(self, beat: Beat, now: Now) -> tuple[Hold, ...]:
         count = self._state.count_unnamed(beat)

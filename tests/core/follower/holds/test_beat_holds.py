@@ -2,9 +2,9 @@
 
 from sidecar.core.follower.holds.beat_holds import BeatHolds
 from sidecar.core.follower.state import FollowerState
-from sidecar.core.objects.halt import NO_HALTS
+from sidecar.core.objects.halt import NO_HALTS, RECENT_ORDERS, parse_unverified
 from sidecar.core.reason import Reason
-from tests.builders import now, open_beat
+from tests.builders import now, open_beat, order_bytes
 from tests.core.follower.rig import FIRST, HALT, TRUST, beat
 
 
@@ -18,3 +18,19 @@ def test_a_hold_lasts_until_its_beat_is_too_old() -> None:
     assert Reason.HALT_WITHHELD in [hold.reason for hold in holds.current]
     holds.replace([older], now(1000))
     assert holds.current == ()
+
+
+def test_a_newer_beat_that_names_all_clears_ends_the_hold_of_an_older_one() -> None:
+    """The older beat lacks more orders than `OrderSet.contains` can recognize."""
+    numbers = range(1, RECENT_ORDERS + 2)
+    halts = [parse_unverified(order_bytes(TRUST, number=number)) for number in numbers]
+    clears = [parse_unverified(order_bytes(TRUST, clears=one.body.halt_id)) for one in halts]
+    state = FollowerState(TRUST, None)
+    state.add_orders([*halts, *clears])
+    holds = BeatHolds(state, lambda *_: True)
+    older = open_beat(beat(FIRST, 1, orders=NO_HALTS.union(halts), state="halt"), TRUST)
+    newer = open_beat(beat(FIRST, 2, orders=state.halts), TRUST)
+    assert holds.add([older], now(0))
+    holds.replace([older, newer], now(100))
+    assert holds.current == ()
+    assert not holds.add([older], now(200))
