@@ -3,10 +3,11 @@
 The kernel goes on sending after a socket was closed, also when its process has ended. With a linger
 time of 0, it discards the bytes instead, and resets the connection.
 
-Source: socket(7), SO_LINGER; tcp(7), SIOCOUTQ; getsockopt(2) of macOS, SO_NWRITE.
+Source: socket(7), SO_LINGER; tcp(7), SIOCOUTQ, TCP_INFO; getsockopt(2) of macOS, SO_NWRITE.
 """
 
 import fcntl
+import ipaddress
 import socket
 import struct
 import sys
@@ -20,6 +21,9 @@ SEND_ON_CLOSE = struct.pack("ii", 0, 0)
 _INT = struct.Struct("i")
 _ROOM = bytes(_INT.size)
 _SO_NWRITE = 0x1024
+_TCP_INFO = 11  # only Linux has it
+# Of struct tcp_info, linux/tcp.h: ca_state, retransmits, unacked, notsent_bytes and snd_wnd.
+_TCP_STATE = struct.Struct("=xBB21xI116xI80xI")
 _IS_MACOS = sys.platform == "darwin"
 
 
@@ -31,6 +35,25 @@ def queued_bytes(sock: Any) -> int | None:  # noqa: ANN401 (each event loop has 
         return int(_INT.unpack(fcntl.ioctl(sock.fileno(), termios.TIOCOUTQ, _ROOM))[0])
     except (OSError, ValueError):  # the socket is closed
         return None
+
+
+def has_delivered_all(sock: Any) -> bool:  # noqa: ANN401 (see above)
+    """Return whether the other side is known to have all bytes that were written.
+
+    A receiver may delay the acknowledgement of its last segment. On the loopback interface, that
+    segment has arrived if it was sent, is not being repeated, and the receiver still has room.
+    """
+    queued = queued_bytes(sock)
+    if not queued or _IS_MACOS:
+        return queued == 0
+    try:
+        info = sock.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _TCP_STATE.size)
+        congestion, repeats, segments, unsent_bytes, window_bytes = _TCP_STATE.unpack(info)
+        is_local = ipaddress.ip_address(sock.getpeername()[0]).is_loopback
+    except (OSError, ValueError, struct.error):  # kernels before 5.4 report fewer fields
+        return False
+    is_stalled = congestion or repeats or unsent_bytes or not window_bytes
+    return is_local and segments == 1 and not is_stalled
 
 
 def set_linger(sock: Any, linger: bytes) -> None:  # noqa: ANN401 (see above)

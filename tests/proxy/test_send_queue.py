@@ -201,6 +201,15 @@ async def test_a_connection_with_nothing_to_discard_ends_without_a_reset(scene):
     assert await scene.loop.sock_recv(scene.service, 1) == b""
 
 
+async def test_a_request_that_only_lacks_its_acknowledgement_ends_without_a_reset(scene):
+    await scene.begin(request(body=b"xy")[:-2])
+    scene.service.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
+    scene.client.send(b"x")
+    assert await scene.loop.sock_recv(scene.service, 1) == b"x"
+    await scene.halt()
+    assert await scene.loop.sock_recv(scene.service, 1) == b""
+
+
 async def test_sockets_that_wait_for_the_service_are_limited_in_number_and_time(scene):
     world = scene.world
     for _ in range(pool.DELIVERING_MAX + 2):

@@ -225,7 +225,7 @@ class UpstreamConnection(asyncio.Protocol):
         self._owner = None
         self._busy = False
         self.lost = True
-        if not self._transport.is_closing() and send_queue.queued_bytes(self._socket) == 0:
+        if not self._transport.is_closing() and send_queue.has_delivered_all(self._socket):
             # Nothing is left to discard, and many servers log a reset as an error.
             send_queue.set_linger(self._socket, send_queue.SEND_ON_CLOSE)
         self._transport.abort()
