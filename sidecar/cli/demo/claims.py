@@ -88,7 +88,7 @@ class Claims:
         async with self._client.probing() as answers:
             await asyncio.sleep(0.5)
             expect_in_time(answers and answers[-1].status == OK, "the gate did not stay open")
-            self._watch.freeze(self._fleet.authority)
+            self._watch.pause(self._fleet.authority)
             await _wait(lambda: answers[-1].status == UNAVAILABLE, CLOSE_S)
         # The log is read first, so that no permit in it rests on a beat that we have not seen.
         permits = [record for record in self._decisions() if record["decision"] == "permit"]
@@ -108,7 +108,7 @@ class Claims:
 
     async def recovery(self) -> tuple[str, str]:
         """Resume the authority."""
-        self._watch.freeze(self._fleet.authority)  # it runs only if this check is repeated
+        self._watch.pause(self._fleet.authority)  # it runs only if this check is repeated
         expect_in_time(await self._client.until(UNAVAILABLE, CLOSE_S), "the gate did not close")
         resumed = clock.now()
         self._watch.resume(self._fleet.authority)
@@ -118,7 +118,7 @@ class Claims:
     async def lost_quorum(self) -> tuple[str, str]:
         """Freeze two peers: the beats of the third do not suffice."""
         await self._open_gate()
-        self._watch.freeze(*self._fleet.peers[:2])
+        self._watch.pause(*self._fleet.peers[:2])
         frozen = clock.now()
         try:
             causes = await self._wait_for_cause("EG801", CLOSE_S)

@@ -37,8 +37,8 @@ class StallWatch:
         self._lock = threading.Lock()
         self._longest = 0.0, ""
         self._expected_until_ms: dict[str, float] = {}  # by the name of a process
-        self._frozen_at_ms: dict[str, float] = {}
-        self.was_resumed = False  # whether a frozen process has answered, as after Ctrl-Z and `fg`
+        self._paused_at_ms: dict[str, float] = {}
+        self.was_resumed = False  # whether a paused process has answered, as after Ctrl-Z and `fg`
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
@@ -67,19 +67,19 @@ class StallWatch:
             was_resumed, self.was_resumed = self.was_resumed, False
         if name:
             return f"{name} stalled for {late_ms / 1000:.1f} s"
-        return "another program resumed a process that the demo had frozen" * was_resumed
+        return "another program resumed a process that the demo had paused" * was_resumed
 
-    def freeze(self, *processes: Process) -> None:
+    def pause(self, *processes: Process) -> None:
         """Pause processes on purpose."""
         for process in processes:
             self._expected_until_ms[process.name] = float("inf")
             process.send(signal.SIGSTOP)
-            self._frozen_at_ms[process.name] = _now_ms()
+            self._paused_at_ms[process.name] = _now_ms()
 
     def resume(self, *processes: Process) -> None:
-        """Undo `freeze`. From now on, a late answer of these processes is a stall again."""
+        """Undo `pause`. From now on, a late answer of these processes is a stall again."""
         for process in processes:
-            if self._frozen_at_ms.pop(process.name, None) is not None:
+            if self._paused_at_ms.pop(process.name, None) is not None:
                 process.send(signal.SIGCONT)
                 self._expected_until_ms[process.name] = _now_ms()
 
@@ -109,7 +109,7 @@ class StallWatch:
                 with contextlib.suppress(TimeoutError):
                     answer = connection.recv(4096)
                 self._note(name, asked_ms)
-        if answer and asked_ms > self._frozen_at_ms.get(name, float("inf")) + _SIGNAL_MS:
+        if answer and asked_ms > self._paused_at_ms.get(name, float("inf")) + _SIGNAL_MS:
             self.was_resumed = True
 
     def _write_to_disk(self) -> None:
