@@ -28,11 +28,13 @@ class Operator:
 
     def read_orders(self):
         """Return the valid orders, and like the commands also the halts of revoked keys."""
-        orders, hashes = [], (peer.hashes.get(HALTS, {}) for peer in self._world.peers.values())
-        for order in map(halt.parse_unverified, {raw for one in hashes for raw in one.values()}):
-            if order.body.action == "halt" or not halt.is_void(order, self.trust):
-                orders.append(order)
-        return halt.NO_HALTS.union(orders)
+        peers = self._world.peers.values()
+        raws = {raw for peer in peers for raw in peer.hashes.get(HALTS, {}).values()}
+        return halt.NO_HALTS.union(
+            order
+            for order in map(halt.parse_unverified, raws)
+            if order.body.action == "halt" or not halt.is_void(order, self.trust)
+        )
 
     def issue_epoch(self):
         policy = builders.POLICY.replace(b"/v1/**", b"/v%d/**" % next(self._numbers))

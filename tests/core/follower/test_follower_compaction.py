@@ -85,3 +85,10 @@ def test_after_lost_orders_a_sidecar_follows_new_ones_and_returned_ones():
     assert run_round(rig, 23, [other], served=[other, clear_of(other)]) == []
     assert run_round(rig, 24, [other, clear_of(other)]) == []
     assert run_round(rig, 25, [other, clear_of(other), CLEAR]) == []
+
+
+def test_after_many_clears_at_once_the_gate_opens_with_the_first_beat_that_names_them():
+    rig, halts = Rig(), [builders.make_order(TRUST, number=number) for number in range(1, 13)]
+    everything = [*halts, *map(clear_of, halts)]
+    assert run_round(rig, 1, halts, served=everything) == [Reason.HALT_GLOBAL]
+    assert run_round(rig, 2, everything) == []
