@@ -87,7 +87,8 @@ class Office:
         self._truth = truth
         self._orders = 0
         self._published: list[Change] = []
-        self._behind: Network | None = None  # the region that a command has missed
+        self._incomplete: Sequence[Network] = ()
+        self._will_repair = False
 
     def advance(self) -> None:
         """Sign and publish the next epoch with a new policy, and sometimes for other services."""
@@ -280,37 +281,48 @@ class Office:
         self._published.append(change)
         rng, networks = self._world.rng, self._networks
         may_miss = len(networks) > 1 and networks[0].faulty and bool(self._truth.beats)
+        may_miss = may_miss and len(self._incomplete) < len(networks)
         if not may_miss or rng.random() >= self._scenario.miss_rate:
             return list(networks)
-        self._set_behind(self._behind or rng.choice(networks))
-        self._world.say("office", f"the command misses region {networks.index(self._behind) + 1}")
+        missed = rng.choice(self._incomplete or networks)
+        self._set_incomplete((missed,))
+        self._world.say("office", f"the command misses region {networks.index(missed) + 1}")
         if rng.random() < 0.3:
             later_ms = rng.random() * 2 * self._scenario.ttl_ms
             self._world.after(int(later_ms * NS_PER_MS), self.complete)
-        return [network for network in networks if network is not self._behind]
+        return [network for network in networks if network is not missed]
 
     def complete(self) -> None:
-        """Run `epochgate peers repair` if a command has missed a region."""
-        if self._behind is not None:
+        """Run `epochgate peers repair` if a command has missed a region or reported a failure."""
+        if self._truth.incomplete:
             self._world.say("office", "peers repair")
             self._repair(self._networks)
 
     def _repair(self, reached: Sequence[Network], clears: Sequence[Order] = ()) -> None:
         """Copy the missing links. A single region has none, because each write is retried."""
-        if len(reached) > 1:
-            peers = [peer for network in reached for peer in network.peers.values()]
-            for failure in repair(peers, self._truth.trusts[1], self._wall(), clears):
-                self._world.say("office", failure)
-            if self._behind is not None:
-                self._set_behind(None)
+        if len(reached) == 1:
+            return
+        peers = [peer for network in reached for peer in network.peers.values()]
+        failures = repair(peers, self._truth.trusts[1], self._wall(), clears)
+        for failure in failures:
+            self._world.say("office", failure)
+        if failures and not self._will_repair:
+            self._will_repair = True
+            self._world.after(self._scenario.ttl_ms * NS_PER_MS // 2, self._repair_again)
+        if failures or self._truth.incomplete:
+            self._set_incomplete(self._networks if failures else ())
+
+    def _repair_again(self) -> None:
+        self._will_repair = False
+        self.complete()
 
     def is_incomplete(self, network: Network) -> bool:
-        """Return whether a region lacks something that a command has published elsewhere."""
-        return network is self._behind
+        """Return whether a region may lack something that a command has published elsewhere."""
+        return network in self._incomplete
 
-    def _set_behind(self, network: Network | None) -> None:
-        self._behind = network
-        self._truth.incomplete, self._truth.troubled_ns = network is not None, self._world.now_ns
+    def _set_incomplete(self, networks: Sequence[Network]) -> None:
+        self._incomplete = networks
+        self._truth.incomplete, self._truth.troubled_ns = bool(networks), self._world.now_ns
 
     def _write(self, network: Network, change: Change, peers: Sequence[SimulatedPeer] = ()) -> None:
         """Write to some or all peers of a region, and retry until each has accepted.

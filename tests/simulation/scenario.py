@@ -135,7 +135,9 @@ class Scenario:
 
     @property
     def may_lose_objects(self) -> bool:
-        """Whether all peers may lose an object before an authority has stored it."""
+        """Whether all peers may lose an object, or its name, before an authority has stored it."""
+        if self.theft_every_ms and "epoch" in self.thief:
+            return True  # the thief overwrites `head`
         return bool(self.wipe_every_ms or self.raid_every_ms or self.order_loss_rate)
 
     def options(self) -> dict[str, Any]:
