@@ -27,6 +27,7 @@ from sidecar.audit.format.log_start import SegmentBoundary
 from sidecar.audit.sinks import cursor, refusals
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
+from sidecar.bounded_read import BESIDE_LOG
 from sidecar.config import sections
 from sidecar.core.canonical import Json
 
@@ -150,7 +151,7 @@ class EarlyPruning:
     def _archives(self, boundary: SegmentBoundary) -> list[str] | None:
         """Return the archives that the request for a boundary names; None if that is unknown."""
         try:
-            raw = request_path(self._state_dir, boundary.prev).read_bytes()
+            raw = BESIDE_LOG.read(request_path(self._state_dir, boundary.prev))
             return msgspec.json.decode(raw, type=list[str])
         except (OSError, msgspec.DecodeError):
             return None

@@ -82,8 +82,9 @@ def install(folder: Path, timeout_ms: int) -> None:
     Run the command again after you have changed values.yaml or upgraded Epochgate. It then replaces
     authorities and peers one at a time, so the gates stay open. It never signs a later epoch.
 
-    Exit status 69: kubectl or Helm has failed. 75: the chart is installed, but FOLDER has too few
-    epoch keys for the first epoch; sign it, and run the command again. 124: a pod did not become
+    Exit status 69: kubectl or Helm has failed, or too few peers of a region answer. 75: the chart
+    is installed, but FOLDER has too few epoch keys for the first epoch, or this epoch may not have
+    reached a region; do what the error says, and run the command again. 124: a pod did not become
     ready in time.
     """
     chart = Release.read(folder)
