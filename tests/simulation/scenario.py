@@ -22,6 +22,11 @@ HOSTILE = ("junk", "large", "invented", "replay", "false", "mixed")
 TTLS_MS = (1000, 2000, 3000)
 LONG_MS = 65_000
 UNTIDY_RATE = 0.4  # of all seeds
+DISTURBING = (
+    "loss_rate", "slow_rate", "cut_every_ms", "liars", "authority_stops", "theft_every_ms",
+    "twin_every_ms", "tamper_every_ms", "lied_every_ms", "misset_every_ms", "creep_every_ms",
+    "pause_every_ms", "stop_every_ms",
+)  # fmt: skip
 CUTS = ("one", "minority", "majority", "authority", "all")
 
 
@@ -354,18 +359,18 @@ def _untidy(seed: int, drawn: dict[str, Any], fixed: dict[str, Any]) -> dict[str
         "untidy": True,
         "regions": fixed.get("regions", rng.choice((1, 1, 2))),
         "miss_rate": rng.choice((0.2, 0.5)),
-        "absence_rate": rng.choice((0.1, 0.3, 0.3)),
+        "absence_rate": rng.choice((0.05, 0.08, 0.12)),
         "newer_file_rate": rng.choice((0.0, 0.5, 1.0, 1.0)),
         "empty_state_rate": rng.choice((0.0, 0.0, 0.5)),
         "rescope_rate": rng.choice((0.0, 1.0, 1.0)),
-        "fall_back_rate": rng.choice((0.0, 0.5, 1.0)),
+        "fall_back_rate": rng.choice((0.0, 0.5, 1.0, 1.0)),
         "old_floors_rate": rng.choice((0.0, 0.0, 0.5)),
         "drill_every_ms": rng.choice((0, 2 * ttl_ms)),
         "restart_peers_every_ms": rng.choice((0, 4 * ttl_ms, 4 * ttl_ms)),
         "new_pod_every_ms": rng.choice((0, 0, 4 * ttl_ms)),
         "advance_every_ms": ttl_ms // rng.choice((1, 2)),
         "rotate_every_ms": ttl_ms * rng.choice((0, 2, 2, 3)),
-        "rotated": rng.choice((*ROTATED, "epoch", "epoch", "any", "any")),
+        "rotated": rng.choice((*ROTATED, "epoch", "epoch", "epoch", "epoch", "any")),
         "faults_ms": min(drawn["faults_ms"], 9 * ttl_ms),
     }
     if rng.random() < 0.4:
@@ -379,6 +384,14 @@ def _untidy(seed: int, drawn: dict[str, Any], fixed: dict[str, Any]) -> dict[str
         options["compact_every_ms"] = 0
     if options["regions"] > 1:  # each has one authority and one sidecar, to keep the run cheap
         options |= {"authorities": 2, "beat_threshold": 1, "sidecars": 2, "standbys": 0}
+    if rng.random() < 0.5:  # without other faults, sidecars take part in nearly every step
+        options |= {name: CALM[name] for name in DISTURBING} | {"absence_rate": 0.12}
+        # Some gaps need several rare steps in a row, so these seeds repeat one ceremony.
+        options |= rng.choice((
+            {"rescope_rate": 1.0, "advance_every_ms": ttl_ms // 2, "rotate_every_ms": 0},
+            {"rotated": "epoch", "rotate_every_ms": 3 * ttl_ms // 2, "fall_back_rate": 1.0,
+             "newer_file_rate": 1.0, "advance_every_ms": ttl_ms // 2},
+        ))  # fmt: skip
     if rng.random() < 0.8:  # after these faults, operators publish all again, which hides gaps
         options |= {"wipe_every_ms": 0, "raid_every_ms": 0, "order_loss_rate": 0.0}
     return options

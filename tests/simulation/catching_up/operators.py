@@ -46,8 +46,12 @@ class Operators:
         self._stopped: list[Process] = []
         self._restarting: list[Region] = []  # whose peers are being restarted
 
-    def untidily(self, ceremony: Callable[[], None]) -> Callable[[], None]:
-        """Return a ceremony during which operators sometimes stop a process."""
+    def untidily(self, ceremony: Callable[[], None], weight: float = 1) -> Callable[[], None]:
+        """Return a ceremony during which operators sometimes stop a process.
+
+        With a `weight` above 1 they do so more often. If they did so at each frequent ceremony,
+        processes would hardly run, and would have no state that a later step could outdate.
+        """
         if not self._scenario.absence_rate:
             return ceremony
 
@@ -55,7 +59,7 @@ class Operators:
             rng, scenario = self._world.rng, self._scenario
             for region in self._regions:
                 for process in (*region.sidecars, *region.authorities):
-                    if rng.random() < scenario.absence_rate:
+                    if rng.random() < weight * scenario.absence_rate:
                         # Later, it may have read or even stored a part of the ceremony.
                         later_ms = rng.choice((0.0, rng.random() * 2 * scenario.interval_ms))
                         self._world.after(int(later_ms * NS_PER_MS), partial(self._stop, process))

@@ -10,7 +10,7 @@ from sidecar.core.objects import compaction
 from sidecar.core.peers import high_water_marks
 from tests.simulation.planted import Planted
 
-UNTIDY = {"untidy": True, "absence_rate": 0.3, "faults_ms": 4000, "calm_ms": 3000}
+UNTIDY = {"untidy": True, "absence_rate": 0.1, "faults_ms": 4000, "calm_ms": 3000}
 NEWER_FILES = {**UNTIDY, "newer_file_rate": 1.0, "rotate_every_ms": 1200}
 FALL_BACK = {**NEWER_FILES, "rotated": "epoch", "fall_back_rate": 1.0, "advance_every_ms": 700}
 RESTARTED_PEERS = {**NEWER_FILES, "rotated": "root", "restart_peers_every_ms": 4000}
