@@ -290,6 +290,7 @@ class Fleet:
             is_same_process = opened.body.boot_id == previous.report.body.boot_id
             is_gone = key_id in self.departures.gone
             if is_same_process or is_gone or now - named_at <= self.silent_ns:
+                life.is_contested |= not is_same_process
                 return
         waited_ms = 0 if in_hash else (now - named_at) // NS_PER_MS
         logs = compare_logs(previous, opened.body)

@@ -31,6 +31,7 @@ class Life:
         checked_at: When a peer's reply for a report that an entry has named was last verified.
         body: The newest verified report.
         outdated: Boot IDs of the last processes that were replaced although their dates were later.
+        is_contested: Whether another process of the instance waits for this one to fall silent.
     """
 
     hint: bytes = b""
@@ -42,6 +43,7 @@ class Life:
     checked_at: BootNs = NEVER
     body: ReportBody | None = None
     outdated: tuple[str, ...] = ()
+    is_contested: bool = False
 
     def is_next(self, body: ReportBody) -> bool:
         """Return whether a report replaces the newest one even while its process is running.
@@ -57,7 +59,7 @@ class Life:
         """Take the newest verified report."""
         if self.body is not None and not is_newer(report.body, self.body):
             self.outdated = (*self.outdated, self.body.boot_id)[-OUTDATED_MAX:]
-        self.body, self.hint = report.body, hint_of(report)
+        self.body, self.hint, self.is_contested = report.body, hint_of(report), False
         self.leaf_start = merkle.LEAF + fleet_leaves.LEAF_PREFIX + bytes.fromhex(report.sha256)
 
 

@@ -101,7 +101,10 @@ class NonceReads:
                 if entry != life.entry:
                     life.entry, life.changed_at = entry, now
                 if entry.startswith(life.hint):
-                    life.named_at, pod.is_due = now, False
+                    pod.is_due = False
+                    # Otherwise a copy of its report would keep an ended process alive.
+                    counts = not life.is_contested or peer.is_own_name(pod)
+                    life.named_at = now if counts else life.named_at
                 else:
                     peer.want_report(pod)
             else:

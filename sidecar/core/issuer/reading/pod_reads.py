@@ -105,6 +105,11 @@ class PodReads:
         """Return whether the entry of a pod had been the same for long when it was last read."""
         return pod.read_at - pod.changed_at > self._fleet.silent_ns // SILENT_PART
 
+    def is_own_name(self, pod: KnownPod) -> bool:
+        """Return whether the newest report of an instance confirms the name of a pod."""
+        member = self._fleet.find(pod.key_id)
+        return member is not None and self._is_confirmed(pod.keys, member.report)
+
     def begin(self, share: int, now: BootNs, *, may_write: bool, only_known: bool) -> None:
         """Begin a read. Up to `share` reports of this peer are verified before the next one."""
         self._read += 1

@@ -61,9 +61,10 @@ def test_a_replayed_report_does_not_take_the_place_of_its_instance(is_copy_first
             assert pod.write().is_covered(world.must_beat())
 
 
+@pytest.mark.parametrize("reached", [PEERS, PEERS[:2]], ids=["all peers", "two peers"])
 @pytest.mark.parametrize("has_proofs", [False, True])
 def test_a_copy_from_an_earlier_process_with_a_later_date_hides_a_pod_only_briefly(
-    *, has_proofs: bool
+    reached, *, has_proofs: bool
 ) -> None:
     world, thief = World(), PodKeys(DOMAIN, "chat", "0" * 32)
     before = Pod(world, 1).write((), **({} if has_proofs else {"counters": {}}))
@@ -71,9 +72,9 @@ def test_a_copy_from_an_earlier_process_with_a_later_date_hides_a_pod_only_brief
     pod, covered = Pod(world, 1), []
     for number in range(30):
         put(world, thief.nonce, fleet_leaves.encode_entry(before.sha256, bytes([number]) * 16))
-        pod.write(PEERS if number else (), boot_id="1" * 32, sent_at=1)
+        pod.write(reached if number else (), boot_id="1" * 32, sent_at=1)
         covered.append(pod.is_covered(world.must_beat()))
-    assert all(covered[15:])
+    assert sum(covered[15:]) == 5 * len(reached)  # the copy spoils the turn of the other peer
 
 
 def test_a_pod_that_copies_each_new_report_cannot_add_its_own_nonce() -> None:
