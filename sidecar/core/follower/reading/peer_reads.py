@@ -13,7 +13,7 @@ Rules:
   second read of a slow peer, it is read in full, and only once, for `SLOW_GAP_MS`.
 * In one of `WHOLE_ROUNDS` rounds, one peer in turn is asked for its whole beats all the same. A
   whole beat that is damaged, or that contradicts the short one, would otherwise never be seen.
-* An order check asks every peer that is not being read, because a halt may be on one peer only. A
+* An order check asks every peer that owes no orders, because a halt may be on one peer only. A
   slow peer is asked for the orders at once, because a second read would delay a halt.
 * If leases depend on proofs, a steady round reads them from one prompt peer in turn. The replies of
   the others wait for that one. If its proofs don't cover their beats, they are read in full.
@@ -244,7 +244,9 @@ class PeerReads:
         return self._read_orders(peer, current, now)
 
     def _read_orders(self, peer: PeerId, current: Round, now: Now) -> Reads:
-        if peer in self._order_reads or (peer in current.waiting and peer not in current.deferred):
+        # The reply of a round contains the orders. Those of a long chain of fetches do not.
+        owes_orders = current.waiting.get(peer, "") is None and peer not in current.deferred
+        if peer in self._order_reads or owes_orders:
             return []
         hashes, lengths = ((), self._halts) if self._can_count(peer) else (self._halts, ())
         read = ev.ReadPeer(peer, ORDERS_READ, (), hashes, REPLY_MAX_BYTES, lengths=lengths)

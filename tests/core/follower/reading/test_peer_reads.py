@@ -3,12 +3,25 @@
 import pytest
 
 from sidecar.core.follower import events as ev
+from sidecar.core.follower.reading.peer_reads import ORDERS_READ
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from tests import builders
 from tests.builders import now
 from tests.core.follower.reading.timed_rig import HALTS, TIMEOUT_MS, TimedRig
-from tests.core.follower.rig import FIRST, HALT, PEERS, TRUST, A, B, C
+from tests.core.follower.rig import (
+    FIRST,
+    HALT,
+    PEERS,
+    TRUST,
+    A,
+    B,
+    C,
+    Rig,
+    beat,
+    make_reply,
+    of_type,
+)
 
 POLICY = redis_keys.blob_key("test", FIRST.predicate.policy.sha256)
 
@@ -76,3 +89,15 @@ def test_a_slow_fetch_is_repeated_on_the_others() -> None:
     rig.run(80)
     assert rig.follower.snapshot.lease is not None
     assert {read.peer for read in rig.reads() if read.strings == (POLICY,)} == {A, B, C}
+
+
+def test_a_peer_is_asked_for_orders_while_it_owes_an_object() -> None:
+    """A sidecar that has missed many epochs fetches them one after the other, from all peers."""
+    rig = Rig()
+    rig.start_round(0)
+    for peer in PEERS:
+        rig.follower.handle(ev.PeerReplied(peer, 1, make_reply(beat(FIRST, 1))), now(1))
+    reads = of_type(rig.follower.handle(ev.CheckDue(), now(250)), ev.ReadPeer)
+    assert {read.peer for read in reads if read.round == ORDERS_READ} == set(PEERS)
+    rig.handle(ev.PeerReplied(A, ORDERS_READ, make_reply(orders=[HALT])), now(251))
+    assert rig.gate.orders.active == (HALT,)
