@@ -15,7 +15,10 @@ NEWER_FILES = {**UNTIDY, "newer_file_rate": 1.0, "rotate_every_ms": 1200}
 FALL_BACK = {**NEWER_FILES, "rotated": "epoch", "fall_back_rate": 1.0, "advance_every_ms": 700}
 RESTARTED_PEERS = {**NEWER_FILES, "rotated": "root", "restart_peers_every_ms": 4000}
 REGIONS = {**UNTIDY, "regions": 2, "miss_rate": 0.4, "absence_rate": 0.0}
-COMPACTIONS = {**UNTIDY, "halt_every_ms": 700, "clear_every_ms": 500, "compact_every_ms": 700}
+COMPACTIONS = {
+    **UNTIDY, "absence_rate": 0.3, "halt_every_ms": 700, "clear_every_ms": 500,
+    "compact_every_ms": 700,
+}  # fmt: skip
 NO_FETCH = (TrustSearch._link_earlier, "if not self._lacks_earlier:", "if True:")
 
 PLANTED_IN_CATCHING_UP = (
@@ -30,7 +33,7 @@ PLANTED_IN_CATCHING_UP = (
     ], "C3", FALL_BACK),
     Planted("scopes_compared_end_to_end", "A sidecar demands a removal that no step has made.", [
         (epoch_demands.check_removals, "() if was_open else ", ""),
-    ], "C4", {**UNTIDY, "rescope_rate": 1.0, "advance_every_ms": 400}, 3),
+    ], "C4", {**UNTIDY, "rescope_rate": 1.0, "advance_every_ms": 400}, 2),
     Planted("stored_documents_dropped", "With a newer trust.file, an authority drops the others.", [
         (IssuerState.__init__, "[] if stored is None", "[] if stored is None or self.dirty"),
         NO_FETCH,
@@ -54,7 +57,7 @@ PLANTED_IN_CATCHING_UP = (
     ], "C1", {**REGIONS, "drill_every_ms": 700, "rotate_every_ms": 1200, "rotated": "root"}),
     Planted("earlier_keys_not_read", "With a newer trust.file, orders of retired keys are lost.", [
         (EarlierKeys.keys_to_read, "if version else", "if False else"),
-    ], "C1", {**NEWER_FILES, "rotated": "halt", "halt_every_ms": 700, "scoped_rate": 1.0}, 3),
+    ], "C1", {**NEWER_FILES, "rotated": "halt", "halt_every_ms": 700, "scoped_rate": 1.0}, 7),
     Planted("compaction_ends_all_halts", "A compaction also lists the halts in force.", [
         (compaction.plan, "halts = [*before.halts,",
          "halts = [*before.halts, *(one.body.halt_id for one in valid.active),"),
