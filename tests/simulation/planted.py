@@ -233,8 +233,8 @@ STORED_STATE = (
 HALTS = (
     Planted("halt_needs_a_quorum", "A halt counts only if two replies in a row contain it.", [
         (FollowerState.add_orders, "if orders is self._latest_orders:", "if False:"),
-        (FollowerState.add_orders, "union(orders)",
-         "union(order for order in orders if order in self._latest_orders)"),
+        (FollowerState.add_orders, "halts.union(orders)",
+         "halts.union(order for order in orders if order in self._latest_orders)"),
     ], "S4", {"halt_every_ms": 1000}),
     Planted("withheld_orders_not_missed", "A beat that names withheld orders closes no gate.", [
         (FollowerState.holds_from_beat, "return tuple(holds)", "return ()"),
