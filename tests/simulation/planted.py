@@ -189,7 +189,7 @@ EPOCHS = (
          "self.newest_epoch.observe(beat, lambda one: self.is_live(one, now))", "pass"),
     ], "R6", {"advance_every_ms": 200, "slow_rate": 0.3, "sidecars": 3}, 45),
     Planted("immediate_ignored", "An immediate epoch does not end the older lease.", [
-        (LeaseEvaluator.find_superseding_epoch, 'activation.mode != "immediate"', "True"),
+        (LeaseEvaluator._find_immediate, 'activation.mode != "immediate"', "True"),
     ], "R6", {"advance_every_ms": 600, "immediate_rate": 1.0, "slow_rate": 0.2}),
     Planted("older_epochs_accepted", "The mark of the epoch is ignored.", [
         (FollowerState.is_rollback, "named.seq < self.epoch.seq", "False"),

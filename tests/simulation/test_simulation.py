@@ -221,6 +221,11 @@ def test_the_seed_with_clocks_corrected_during_an_outage_of_the_authority_passes
     assert outcome.violation is None, command.report(outcome)
 
 
+def test_an_invented_epoch_in_a_beat_does_not_hide_an_immediate_one_below_it() -> None:
+    outcome = run(753500848)
+    assert outcome.violation is None, command.report(outcome)
+
+
 def test_a_sidecar_without_reports_recovers_from_wrong_clocks_by_a_restart() -> None:
     for seed in range(CAUGHT_WITHIN):
         outcome = run(seed, (told := []).append, **{**CALM, **WRONG_TIME, "reports": False})

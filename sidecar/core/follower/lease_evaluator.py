@@ -17,6 +17,7 @@ as `ProtocolError`. The follower turns both into commands.
 """
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from sidecar.core import envelope
 from sidecar.core.follower import epoch_demands
@@ -152,10 +153,17 @@ class LeaseEvaluator:
         Raises:
             ProtocolError: The newer epoch is invalid.
         """
-        newest = self.newest_epoch.beat
-        if newest is None or newest.body.epoch.seq <= current.epoch_seq:
-            return None
-        epoch = self.content_store.epoch(newest.body.epoch, self._state.epoch, now.wall)
+        beats = self.newest_epoch.beats_above(current.epoch_seq)
+        # A stolen beat key can name a higher epoch that nobody has signed. That must not hide one
+        # in between which has been fetched already.
+        for beat in beats[:-1]:
+            with suppress(ProtocolError):
+                if isinstance(found := self._find_immediate(beat, now), Epoch):
+                    return found
+        return self._find_immediate(beats[-1], now) if beats else None
+
+    def _find_immediate(self, beat: Beat, now: Now) -> Epoch | Missing | None:
+        epoch = self.content_store.epoch(beat.body.epoch, self._state.epoch, now.wall)
         if isinstance(epoch, Missing):
             return epoch
         activation = epoch.predicate.activation

@@ -40,6 +40,10 @@ class NewestEpoch:
         """The beat that names the highest epoch, or None."""
         return self._beats[max(self._beats)] if self._beats else None
 
+    def beats_above(self, epoch_seq: int) -> list[Beat]:
+        """Return a beat for each epoch with a higher number, the lowest first."""
+        return [self._beats[seq] for seq in sorted(self._beats) if seq > epoch_seq]
+
     def keep_issuers(self, issuers: Collection[str]) -> None:
         """Drop the beats of all other issuers. Leases that have ended stay ended."""
         self._beats = {seq: beat for seq, beat in self._beats.items() if beat.issuer in issuers}
