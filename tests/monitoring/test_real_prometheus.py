@@ -131,6 +131,8 @@ class Monitored:
 
         def wrong():
             active = {alert["labels"]["alertname"] for alert in self.prometheus.alerts()}
+            # The small budget will rightly run out, and so may the disk of this machine.
+            active -= {"EpochgateAuditBudgetRunningOut"} - wanted
             return wanted ^ active if exactly else wanted - active
 
         self.until(wrong)

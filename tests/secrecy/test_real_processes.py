@@ -91,7 +91,7 @@ def left_behind(tmp_path_factory):
             up.wait_for("the record of a denial", lambda: _has_denial(folder))
             (sidecar,) = (pid for pid in seen if b"run\0sidecar" in seen[pid]["cmdline"])
             os.kill(sidecar, signal.SIGABRT)
-            up.wait()
+            up.wait_for("the restart", lambda: any("Started" in line for line in up.lines()))
         finally:
             up.end(signal.SIGTERM)
     return folder, seen

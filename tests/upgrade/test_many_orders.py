@@ -48,7 +48,7 @@ def wait_for_state(sidecar, state):
 
 def test_the_gates_open_and_halts_work_before_and_after_the_compaction(tmp_path):
     # Each read of all orders has more than 3 MB, and other tests may keep the machine busy.
-    timing = Timing(ttl=20_000, interval=1000, publish=900, poll=1000, timeout=3000)
+    timing = Timing(ttl=20_000, interval=2000, publish=1000, poll=1000, timeout=3000)
     fleet = Fleet(tmp_path, DOMAIN, timing, has_accounts=True)
     sidecar, absent = fleet.add_sidecar("pod"), fleet.add_sidecar("absent")
     fleet.prepare()

@@ -66,7 +66,12 @@ def expect_halt(fleet, halt_id):
 def expect_longer_log(fleet, history):
     """Check that the governance log has gone on after its old entries."""
     logged = governance_log(fleet, CURRENT)
-    assert contains(logged[: len(history.entries)], history.entries)
+    # What a listing adds from the envelopes may be missing, because they are saved a moment later.
+    old = [
+        {key: one[key] for key in ("index", "ts", "type", "sha256", "by")}
+        for one in history.entries
+    ]
+    assert contains(logged[: len(old)], old)
     assert len(logged) > len(history.entries)
     fleet.use(CURRENT, "governance", "verify", "--url", fleet.authority.url, *CONFIG)
 

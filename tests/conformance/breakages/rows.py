@@ -108,7 +108,7 @@ BREAKAGES = (
     Breakage("other_region", "scope-ignored", SERVES,
              "core/objects/epoch.py", "region not in predicate.scope.regions", "False"),
     Breakage("broken_chain", "link-unchecked", SERVES, STORE, "link != marked.sha256", "False",
-             also=("while predicate.prev_sha256 is not None and", "while False and")),
+             also=("while (link := chain[-1].prev_sha256)", "while (link := None)")),
     Breakage("halted", "halt-ignored", SERVES,
              STATE, "(*halts, *latches, *passing)", "(*latches, *passing)"),
     Breakage("minority", "one-peer-is-enough", SERVES,
