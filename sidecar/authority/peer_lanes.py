@@ -54,8 +54,11 @@ class PeerLike(Protocol):
     ) -> list[BatchReply]:
         """Run commands and return each reply, also errors. Raises PeerError if there are none."""
 
-    async def write(self, commands: Sequence[WriteCommand], tag: bytes) -> None:
-        """Run commands. Raises PeerError unless the peer acknowledged all of them."""
+    async def write(self, commands: Sequence[WriteCommand], tag: bytes) -> bytes | None:
+        """Run commands, and return the value that a SET with the option GET replaced, or None.
+
+        Raises PeerError unless the peer acknowledged all of them.
+        """
 
     def close(self) -> None:
         """Close the connection."""
@@ -113,8 +116,7 @@ class PeerLanes:
 
 async def _send(peer: PeerLike, command: PeerCommand, tag: bytes) -> Event:
     if isinstance(command, WritePeer):
-        await peer.write(command.commands, tag)
-        return PeerWrote(command.peer, command.round)
+        return PeerWrote(command.peer, command.round, await peer.write(command.commands, tag))
     if isinstance(command, AskPeer) and not command.commands:
         await asyncio.sleep(0)
         return PeerAnswered(command.peer, command.round, ())

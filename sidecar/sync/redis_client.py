@@ -170,18 +170,21 @@ class Peer:
         replies = Replies(len(commands), max_bytes, value_max_bytes=each_bytes)
         return await self._run(commands, replies, tag, lambda values: values)
 
-    async def write(self, commands: Sequence[CommandLine], tag: bytes) -> None:
+    async def write(self, commands: Sequence[CommandLine], tag: bytes) -> bytes | None:
         """Run SET, PSETEX, HSET and PUBLISH commands in one round trip, in this order.
 
         Args:
             commands: The name and the arguments of each command.
             tag: Bytes that were never used in a batch for this peer.
 
+        Returns:
+            The value that the last SET with the option GET replaced, or None. It is not verified.
+
         Raises:
             PeerError: The batch failed. Some commands may have run.
         """
         replies = Replies(len(commands), REPLY_BYTES)
-        await self._run(commands, replies, tag, partial(_check_written, commands))
+        return await self._run(commands, replies, tag, partial(_check_written, commands))
 
     async def read_time_ms(self, tag: bytes) -> int:
         """Return the wall clock of the peer, in milliseconds since 1970, or raise PeerError."""
@@ -322,7 +325,11 @@ def _as_time_ms(replies: list[BatchReply]) -> int:
     return int(time[1]) * 1000 + int(time[2]) // 1000
 
 
-def _check_written(commands: Sequence[CommandLine], replies: list[BatchReply]) -> None:
+def _check_written(commands: Sequence[CommandLine], replies: list[BatchReply]) -> bytes | None:
+    replaced = None
     for command, reply in zip(commands, replies, strict=True):
-        if not (reply == "OK" if command[0] in ("SET", "PSETEX") else isinstance(reply, int)):
+        if command[0] == "SET" and "GET" in command[3:] and isinstance(reply, bytes | None):
+            replaced = reply
+        elif not (reply == "OK" if command[0] in ("SET", "PSETEX") else isinstance(reply, int)):
             raise PeerError(PeerFault.PROTOCOL, f"unexpected reply to {command[0]!r}")
+    return replaced

@@ -284,6 +284,24 @@ async def test_restarted_empty_peer_gets_epoch_blobs_and_head_again(
         assert valkeys[0].do("GET", routes) == builders.ROUTES
 
 
+async def test_an_epoch_that_is_published_during_the_repair_of_empty_peers_is_adopted(
+    valkeys: Three, trust: Trust, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first, head, write = put_epoch(valkeys, trust), redis_keys.head_key(trust.domain), Peer.write
+
+    async def publish_and_write(peer: Peer, commands: Any, tag: bytes) -> bytes | None:
+        if any(line[:3] == ("SET", head, first.sha256) for line in commands):
+            put_epoch((valkeys[int(peer.id[1:])],) * 3, trust, first)
+        return await write(peer, commands, tag)
+
+    async with running(trust, valkeys, tmp_path) as replica:
+        await replica.beat()
+        monkeypatch.setattr(Peer, "write", publish_and_write)
+        for server in valkeys:
+            server.do("FLUSHALL")
+        await replica.until(lambda told: isinstance(told, BeatEnded) and told.epoch_seq == 2)
+
+
 async def test_silent_peer_delays_beats_by_its_timeout_at_most(
     valkeys: Three, trust: Trust, tmp_path: Path
 ) -> None:

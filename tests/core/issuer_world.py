@@ -104,8 +104,13 @@ class Memory:
         following = cursor + count if cursor + count < len(self.strings) else 0
         return [b"%d" % following, [key.encode() for key in keys if fnmatchcase(key, pattern)]]
 
-    def write(self, command: WritePeer) -> None:
-        self.run(command.commands)
+    def write(self, command: WritePeer) -> bytes | None:
+        replaced = None
+        for line in command.commands:
+            if line[0] == "SET" and "GET" in line[3:]:
+                replaced = self.strings.get(str(line[1]))
+            self.run([line])
+        return replaced
 
     def run(self, commands: Iterable[WriteCommand]) -> None:
         for name, key, *rest in commands:
@@ -281,8 +286,8 @@ class World:
             case WritePeer() if command.peer in self.down | self.readonly:
                 return PeerFailed(command.peer, command.round, "refused")
             case WritePeer():
-                self.peers[command.peer].write(command)
-                return events.PeerWrote(command.peer, command.round)
+                replaced = self.peers[command.peer].write(command)
+                return events.PeerWrote(command.peer, command.round, replaced)
             case Store() if self.disk_full:
                 return StoreFailed(command.generation)
             case Store():

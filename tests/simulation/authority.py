@@ -315,17 +315,22 @@ class SimulatedAuthority(Machine):
             lines = [line for line in lines if short_beats.SHORT not in str(line[1])]
             lines += [("PUBLISH", "", "") for line in lines if short_beats.BEAT in str(line[1])]
 
+        replaced: bytes | None = None
+
         def change(peer: SimulatedPeer) -> None:
+            nonlocal replaced
             user = self._network.user(self.name, peer.name)
             for line in lines:
-                commands.expect_accepted(peer, user, line, self.name)
+                reply = commands.expect_accepted(peer, user, line, self.name)
+                if isinstance(reply, bytes):
+                    replaced = reply
 
         wrote = self._alive(self._feed)
         self._network.write(
             self.name,
             want.peer,
             change,
-            lambda: wrote(PeerWrote(want.peer, want.round)),
+            lambda: wrote(PeerWrote(want.peer, want.round, replaced)),
             self._alive(self._failure(want.peer, want.round)),
         )
 

@@ -59,6 +59,13 @@ def test_a_cleared_fork_does_not_keep_an_old_lease_alive() -> None:
     assert outcome.violation is None, command.report(outcome)
 
 
+@pytest.mark.parametrize("seed", [753500076, 753501065])
+def test_a_repair_of_all_peers_does_not_hide_the_newest_epoch(seed: int) -> None:
+    """An authority once overwrote `head` on each peer just after operators had moved it."""
+    outcome = run(seed)
+    assert outcome.violation is None, command.report(outcome)
+
+
 def test_every_invariant_holds_on_fresh_seeds() -> None:
     for _ in range(FRESH):
         outcome = run(random.randrange(command.SEED_LIMIT))

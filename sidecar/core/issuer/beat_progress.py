@@ -37,6 +37,7 @@ class BeatProgress:
         waiting: Peers that have not replied yet.
         replies: Peer -> values that were read.
         acks: Peers that accepted their writes.
+        replaced: Peer -> the value that its write replaced, if the write asked for it.
     """
 
     def __init__(self) -> None:
@@ -45,13 +46,14 @@ class BeatProgress:
         self.waiting: set[PeerId] = set()
         self.replies: dict[PeerId, Mapping[str, tuple[bytes, ...]]] = {}
         self.acks: list[PeerId] = []
+        self.replaced: dict[PeerId, bytes] = {}
 
     def enter(self, phase: Phase, peers: Iterable[PeerId]) -> None:
         """Begin a step that waits for these peers."""
         self.phase = phase
         self.number += 1
         self.waiting = set(peers)
-        self.replies, self.acks = {}, []
+        self.replies, self.acks, self.replaced = {}, [], {}
 
     def read(
         self,
@@ -82,6 +84,8 @@ class BeatProgress:
         self.waiting.remove(event.peer)
         if isinstance(event, PeerWrote):
             self.acks.append(event.peer)
+            if event.replaced is not None:
+                self.replaced[event.peer] = event.replaced
         elif isinstance(event, PeerReplied):
             self.replies[event.peer] = event.values
         return True

@@ -114,10 +114,12 @@ class PeerWrote:
     Attributes:
         peer: The peer.
         round: Number of the step that the write belonged to.
+        replaced: The untrusted value that a SET with the option GET replaced, or None.
     """
 
     peer: PeerId
     round: int
+    replaced: bytes | None = None
 
 
 @dataclass(frozen=True, slots=True)

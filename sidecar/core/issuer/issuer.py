@@ -46,7 +46,12 @@ from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.next_key import KeyChange
 from sidecar.core.issuer.next_trust import TrustSearch
 from sidecar.core.issuer.order_cleanup import OrderCleanup
-from sidecar.core.issuer.peer_view import PeerView, PeerViewReader, repair_commands
+from sidecar.core.issuer.peer_view import (
+    PeerView,
+    PeerViewReader,
+    repair_commands,
+    restore_head_commands,
+)
 from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.issuer.report_proofs import ReportProofs
 from sidecar.core.issuer.standby.claim_exchange import Process
@@ -197,6 +202,8 @@ class Issuer:
                 self._on_peers_read(now)
             case Phase.FETCHING_EPOCHS:
                 self._on_fetched(now)
+            case Phase.REPAIRING if self._progress.replaced:
+                self._restore_heads(now)
             case Phase.REPAIRING:
                 self._claim_numbers(now)
             case Phase.CLAIMING:
@@ -297,6 +304,15 @@ class Issuer:
         writes = {
             peer: (*self._trust_repairs[peer], *repair_commands(self.trust.domain, view, *context))
             for peer, view in self._views.items()
+        }
+        self._commands += self._progress.write(Phase.REPAIRING, writes)
+        self._advance(now)
+
+    def _restore_heads(self, now: Now) -> None:
+        older = self._epoch_search.candidates.older
+        writes = {
+            peer: restore_head_commands(self.trust.domain, replaced, self.state, older)
+            for peer, replaced in self._progress.replaced.items()
         }
         self._commands += self._progress.write(Phase.REPAIRING, writes)
         self._advance(now)

@@ -6,6 +6,8 @@ Rules:
   the valid order again.
 * The key `head` is repaired only if it is missing or names an older epoch. An epoch that can't be
   verified yet may be the next one, and overwriting its name could hide it.
+* A command may publish an epoch between the read of `head` and its repair. So the repair asks for
+  the value that it replaces, and writes it back if that may be the name of a newer epoch.
 """
 
 import re
@@ -151,6 +153,24 @@ def repair_commands(
     return tuple(commands)
 
 
+def restore_head_commands(
+    domain: str, replaced: bytes, state: IssuerState, older: Collection[str]
+) -> tuple[WriteCommand, ...]:
+    """Return the command that undoes the repair of `head`, if it may have hidden a newer epoch.
+
+    Args:
+        domain: Domain of the fleet.
+        replaced: The untrusted value that the repair replaced. The next beat evaluates it.
+        state: State of the issuer.
+        older: Digests of epochs that are older than the current one.
+    """
+    if state.epoch is None or not _SHA256.fullmatch(replaced):
+        return ()
+    if replaced.decode() in (state.epoch.sha256, *older):
+        return ()
+    return (("SET", redis_keys.head_key(domain), replaced),)
+
+
 def _epoch_lines(domain: str, state: IssuerState, store: ContentStore) -> list[WriteCommand]:
     current, mark = state.epoch, state.mark
     if current is None or mark is None:
@@ -161,5 +181,5 @@ def _epoch_lines(domain: str, state: IssuerState, store: ContentStore) -> list[W
     return [
         *(("SET", redis_keys.blob_key(domain, sha256), raw) for sha256, raw in blobs.items()),
         ("SET", redis_keys.epoch_key(domain, current.sha256), mark.envelope.encode()),
-        ("SET", redis_keys.head_key(domain), current.sha256),
+        ("SET", redis_keys.head_key(domain), current.sha256, "GET"),
     ]

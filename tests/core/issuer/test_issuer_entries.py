@@ -41,7 +41,7 @@ class Authority:
     def repair(self):
         empty = PeerView(None, None, ())
         commands = repair_commands("test", empty, self.state, self.search.store, ())
-        return {key: value for _, key, value in commands}
+        return {key: value for _, key, value, *_ in commands}
 
 
 def test_an_epoch_waits_until_the_changed_entry_is_on_the_peers():

@@ -5,7 +5,7 @@ import pytest
 from sidecar.core import canonical, envelope
 from sidecar.core.issuer import state as issued
 from sidecar.core.issuer.epoch_search import FETCHES_MAX
-from sidecar.core.issuer.events import Condition
+from sidecar.core.issuer.events import Command, Condition, WritePeer
 from sidecar.core.objects import epoch
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
@@ -60,6 +60,30 @@ def test_a_peer_that_names_an_older_epoch_is_repaired() -> None:
     assert world.must_beat().body.epoch.sha256 == SECOND.sha256
     world.must_beat()
     assert world.peers[PEERS[0]].strings[HEAD] == SECOND.sha256.encode()
+
+
+@pytest.mark.parametrize("is_empty", [False, True])
+def test_a_repair_does_not_hide_an_epoch_that_was_published_since_the_read(
+    *, is_empty: bool
+) -> None:
+    world = World()
+    world.put_epoch(SECOND)
+    world.must_beat()
+    world.put_epoch(FIRST)
+    if is_empty:
+        for peer in world.peers.values():
+            peer.strings.clear()
+    unpublished = set(PEERS)
+
+    def publish(command: Command) -> None:
+        if isinstance(command, WritePeer) and command.peer in unpublished:
+            unpublished.remove(command.peer)
+            world.put_epoch(THIRD, (command.peer,))
+
+    world.before = publish
+    assert world.must_beat().body.epoch.sha256 == SECOND.sha256
+    assert {peer.strings[HEAD] for peer in world.peers.values()} == {THIRD.sha256.encode()}
+    assert world.must_beat().body.epoch.sha256 == THIRD.sha256
 
 
 def test_missed_epochs_are_followed_link_by_link() -> None:

@@ -68,10 +68,11 @@ def limited(reply: BatchReply, value_max_bytes: int) -> BatchReply:
     return TooLong(len(reply)) if is_long else reply
 
 
-def expect_accepted(peer: SimulatedPeer, user: str, line: WriteCommand, node: str) -> None:
+def expect_accepted(peer: SimulatedPeer, user: str, line: WriteCommand, node: str) -> BatchReply:
     """Run a command of a batch that would fail as a whole if the account refused it."""
     reply = answer(peer, user, line, node)
     assert not isinstance(reply, Refusal), f"the account {user} of {node} refuses {line[:2]}"
+    return reply
 
 
 def check_reads(peer: SimulatedPeer, user: str, want: ReadPeer) -> None:
@@ -101,8 +102,9 @@ def _permits(peer: SimulatedPeer, user: str, name: str, keys: tuple[str, ...]) -
 def _write(peer: SimulatedPeer, name: str, keys: tuple[str, ...], rest: WriteCommand) -> BatchReply:
     match name:
         case "SET":
+            before = next(reversed(peer.history(keys[0])), None) if "GET" in rest[1:] else "OK"
             peer.put(keys[0], _raw(rest[0]))
-            return "OK"
+            return before
         case "PSETEX":
             peer.put_expiring(keys[0], _raw(rest[1]), int(rest[0]))
             return "OK"
