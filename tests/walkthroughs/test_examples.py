@@ -48,6 +48,8 @@ NOT_NEEDED = re.compile(r"no sidecar is quarantined|all epochs before \d+ have t
 NEEDS_CLUSTER = re.compile(r"epochgate (cluster |inject|check .*--(cluster|manifests)|.*\.svc:)")
 # The peers of the example fleet have no accounts. tests/cli/peers runs these commands with some.
 NEEDS_ACCOUNTS = "the peers have no `username`"
+# The example fleet has one region. test_two_regions.py runs these commands with two.
+REGION_FILE = re.compile(r"\b(all|east)\.yaml")
 WRONG_USAGE = re.compile(r"No such (option|command)|unexpected|Missing|internal error")
 IS_COMMAND = re.compile(r"(^|\s)epochgate\s")
 
@@ -99,6 +101,7 @@ def own(tmp_path):
 
 
 def attempt(fleet, command):
+    command = REGION_FILE.sub("authority.yaml", command)
     if SLOW.fullmatch(command):
         return 0, ""
     command = fleet.prepare(command)
