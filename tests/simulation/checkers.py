@@ -41,7 +41,7 @@ from sidecar.core.issuer import state as issued
 from sidecar.core.lease.lease import Lease
 from sidecar.core.log import merkle
 from sidecar.core.objects import beat, fleet_leaves, halt, report
-from sidecar.core.objects.halt import NO_HALTS
+from sidecar.core.objects.halt import NO_HALTS, is_void
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
@@ -380,6 +380,17 @@ def _cannot_read_all(look: Look) -> bool:
     )
 
 
+def _has_only_void_clears(look: Look) -> bool:
+    """Return whether a global halt was ended only by keys that are revoked now.
+
+    An authority that never read such a clear says `halt`, and a sidecar that has stored the clear
+    may obey that. People have to clear the halt again.
+    """
+    orders, trust = look.truth.halts.orders, look.truth.trust
+    valid = (one for one in orders if one.body.action == "halt" or not is_void(one, trust))
+    return NO_HALTS.union(valid).stops_everything and not look.truth.halts.stops_everything
+
+
 def keeps_a_wrong_time(look: Look) -> bool:
     """Return whether a sidecar finds all beats too old because an earlier one was dated ahead.
 
@@ -408,6 +419,10 @@ def l1_recovered(look: Look) -> None:
         stray = [item for item in holds if item.evidence not in excused]
         if _cannot_read_all(look):
             stray = [item for item in stray if item.reason is not Reason.HALT_WITHHELD]
+        if _has_only_void_clears(look):
+            stray = [
+                item for item in stray if item.evidence or item.reason is not Reason.HALT_GLOBAL
+            ]
         if stray:
             violated("L1", f"{look.name} is still held by {stray[0]}")
     elif look.snapshot.lease is None or not look.snapshot.lease.is_live(look.now):

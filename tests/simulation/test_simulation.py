@@ -233,6 +233,11 @@ def test_an_invented_epoch_in_a_beat_does_not_hide_an_immediate_one_below_it() -
     assert outcome.violation is None, command.report(outcome)
 
 
+def test_a_sidecar_may_obey_a_halt_whose_clear_was_signed_by_revoked_keys() -> None:
+    outcome = run(753501589)
+    assert outcome.violation is None, command.report(outcome)
+
+
 def test_a_sidecar_without_reports_recovers_from_wrong_clocks_by_a_restart() -> None:
     for seed in range(CAUGHT_WITHIN):
         outcome = run(seed, (told := []).append, **{**CALM, **WRONG_TIME, "reports": False})
