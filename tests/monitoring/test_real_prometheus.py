@@ -199,7 +199,8 @@ def go_through_faults(monitored):
     fleet.peers[0].end()
     monitored.until_alerts("PeerDown", "QuorumAtRisk")
 
-    assert any(post(monitored.small, FORBIDDEN + "x" * 400) == 503 for _ in range(20_000))
+    # Only permits can fill the budget: denials beyond their share are counted together.
+    assert any(post(monitored.small, CHAT) == 503 for _ in range(20_000))
     monitored.until_alerts("AuditDiskFull", "LocalHold", "GateClosed")
 
     monitored.shift_clock(3000)

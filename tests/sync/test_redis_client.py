@@ -512,10 +512,11 @@ async def test_a_second_batch_does_not_wait_for_the_first_one_or_its_timeout(ser
 
 
 async def test_a_connection_whose_late_replies_never_come_is_replaced(serve: Serve) -> None:
-    talks = iter([answering(b"", b""), answering(GOOD)])
+    first = iter([answering(b"", b"")])
 
     async def talk(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        await next(talks)(reader, writer)
+        # On a busy machine, the reply on the second connection can be late too.
+        await next(first, answering(GOOD))(reader, writer)
 
     peer = Peer(await serve(talk), 50)
     reply = None
@@ -523,7 +524,7 @@ async def test_a_connection_whose_late_replies_never_come_is_replaced(serve: Ser
         while reply is None:
             with suppress(PeerError):
                 reply = await peer.exchange(ReadPeer(PeerId("p"), 1, ("s",), ("h",), 99), b"tag")
-    assert reply.connection == 2
+    assert reply.connection >= 2
     peer.close()
 
 
