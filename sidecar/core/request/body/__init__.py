@@ -1,0 +1,1 @@
+"""Readers that find named fields in the body of a request while it arrives."""
