@@ -19,7 +19,7 @@ from sidecar.core.peers import high_water_marks
 from tests import builders, covering
 from tests.cli.written import POLICY, ROUTES
 from tests.config.builders import AUTHORITY, SIDECAR
-from tests.fuzz import evidence, exchanges, files, manifests, messages, objects, pods
+from tests.fuzz import evidence, exchanges, files, forms, manifests, messages, objects, pods
 from tests.fuzz.objects import EPOCH, TRUST
 
 Words = tuple[bytes, ...]
@@ -240,6 +240,10 @@ TARGETS: dict[str, Target] = {
         files.check_resp_of_pods, lambda: [*RESP_SEEDS, SCAN_REPLY], RESP, 512, 100
     ),
     "model": Target(messages.check_model, lambda: list(messages.BODIES), JSON, 512, 200),
+    "form": Target(forms.check_form, lambda: list(forms.FORMS), forms.FORM_WORDS, 512, 300),
+    "compressed": Target(
+        forms.check_compressed, lambda: list(forms.COMPRESSED), forms.COMPRESSED_WORDS, 256, 300
+    ),
     "frames": Target(messages.check_frames, lambda: list(messages.FRAMES), FRAME_WORDS, 256, 200),
     "parent": Target(messages.check_parent, lambda: [messages.TOKEN], (b".", b"deny"), 256, 200),
     "upload": Target(messages.check_upload, lambda: [messages.upload_seed()], LINES, 4096, 100),
