@@ -3,4 +3,4 @@
 `docs/architecture.md` says where things are.
 """
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"

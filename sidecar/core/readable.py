@@ -21,6 +21,7 @@ from sidecar.core import canonical
 from sidecar.core.canonical import Json
 from sidecar.core.objects import epoch, halt, trust
 from sidecar.core.objects.beat import BeatBody
+from sidecar.core.rules import policy_body, routes
 
 FIRST_VERSION = "0.1.0"
 
@@ -36,7 +37,8 @@ class Feature:
         name: What the field is for, as a noun for messages.
         since: The first version that reads it.
         object_type: `_type` of the signed object, policy, route table or profile.
-        path: The keys that lead to the field; `*` stands for each item of a list or a map.
+        path: The keys that lead to the field; `*` stands for each item of a list or a map. A
+            last item `=text` stands for a new value of an old field.
     """
 
     name: str
@@ -51,7 +53,24 @@ SERVICE_ENTRIES = Feature(
 KEY_HOLDERS = Feature("names of key holders", "0.3.0", trust.TYPE, ("keys", "*", "holder"))
 TRANSIENT_DRILLS = Feature("transient drills", "0.4.0", halt.TYPE, ("transient",))
 COMPACTIONS = Feature("compactions of ended halts", "0.4.0", halt.TYPE, ("compaction",))
-FEATURES = (SERVICE_ENTRIES, KEY_HOLDERS, TRANSIENT_DRILLS, COMPACTIONS)
+TOOL_HALTS = Feature("halts of tools", "0.5.0", halt.TYPE, ("scope", "kind", "=tool"))
+_MODEL_KEYS = ("=none", "any_content_type", "only_listed", "separator", "sources", "spelling")
+_POLICY_PATHS = (
+    *(("model", key) for key in _MODEL_KEYS), ("tools",), ("budgets", "tools"),
+    ("rules", "*", "runs"), ("rules", "*", "stream_timeout_ms"),
+)  # fmt: skip
+FEATURES = (
+    SERVICE_ENTRIES, KEY_HOLDERS, TRANSIENT_DRILLS, COMPACTIONS, TOOL_HALTS,
+    *(
+        Feature("policies with sources of models, tools, runs or streamTimeout", "0.5.0",
+                policy_body.TYPE, variant + path)
+        for variant in ((), ("rollout", "otherwise")) for path in _POLICY_PATHS
+    ),
+    *(
+        Feature("routes that name their models", "0.5.0", routes.TYPE, ("routes", "*", key))
+        for key in ("models", "only_model")
+    ),
+)  # fmt: skip
 
 
 def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -> list[Feature]:
@@ -61,7 +80,7 @@ def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -
         objects: Canonical bytes of payloads and of the blobs that they name.
         known: The features to look for.
     """
-    used: dict[Feature, None] = {}
+    used: dict[str, Feature] = {}
     for raw in objects:
         # An epoch can name thousands of blobs, and most of them need not be parsed.
         possible = [one for one in known if f'"_type":"{one.object_type}"'.encode() in raw]
@@ -69,8 +88,8 @@ def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -
         for feature in possible:
             is_of_type = isinstance(value, Mapping) and value["_type"] == feature.object_type
             if is_of_type and _has_path(value, feature.path):
-                used[feature] = None
-    return list(used)
+                used.setdefault(feature.name, feature)
+    return list(used.values())
 
 
 def can_read(build: str, feature: Feature) -> bool:
@@ -110,6 +129,8 @@ def _has_path(value: Json, path: tuple[str, ...]) -> bool:
     if not path:
         return True
     key, rest = path[0], path[1:]
+    if key.startswith("="):
+        return value == key[1:]
     if isinstance(value, Mapping):
         items = value.values() if key == "*" else [value[key]] if key in value else []
         return any(_has_path(item, rest) for item in items)

@@ -28,8 +28,8 @@ from sidecar.core.decision.gate import (
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.log.record import AUTHZ_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request import model_in_body
 from sidecar.core.request.head import Header, RequestHead
+from sidecar.core.request.sources import BodyReader
 from sidecar.core.rules.policy import PolicyVerdict
 from sidecar.ext_authz import answer, original_request
 from sidecar.ext_authz.answer import Answer
@@ -76,9 +76,24 @@ class Check:
     """
 
     __slots__ = (
-        "_body_bytes", "_context", "_decision", "_decision_id", "_first", "_has_ended",
-        "_is_durable", "_is_sent", "_last", "_partial_marks", "_refusal", "_refused_caller",
-        "_refused_marks", "_request", "_scanner", "_started_ns", "_withdrawn", "source",
+        "_body_bytes",
+        "_context",
+        "_decision",
+        "_decision_id",
+        "_first",
+        "_has_ended",
+        "_is_durable",
+        "_is_sent",
+        "_last",
+        "_partial_marks",
+        "_reader",
+        "_refusal",
+        "_refused_caller",
+        "_refused_marks",
+        "_request",
+        "_started_ns",
+        "_withdrawn",
+        "source",
     )  # fmt: skip
 
     def __init__(self, context: ProxyContext, source: Source) -> None:
@@ -87,7 +102,7 @@ class Check:
         self._started_ns = context.clock().boot
         self._request: ParsedRequest | None = None
         self._partial_marks: list[bytes] = []  # the values of Envoy's header about the body
-        self._scanner: model_in_body.ModelScanner | None = None
+        self._reader: BodyReader | None = None
         self._body_bytes = 0
         self._first = self._last = b""  # the edges of the body, which hold a JSON-RPC ID
         self._refused_caller = UNKNOWN_CALLER
@@ -142,8 +157,9 @@ class Check:
                 "the request has x-epochgate-* headers that the proxy would pass on to the service"
             )
         self._partial_marks = [value for name, value in headers if name == PARTIAL_BODY]
-        if context.gate.snapshot.policy.model_max_bytes:
-            self._scanner = model_in_body.ModelScanner()
+        sources = context.gate.snapshot.policy.sources
+        if sources.max_bytes:
+            self._reader = sources.reader(head)
         return request
 
     def read_body(self, data: bytes) -> None:
@@ -160,8 +176,8 @@ class Check:
             raise ProtocolError(Reason.REQUEST_MALFORMED, "body of a method that has none")
         if 0 < self._context.limits.body_bytes < self._body_bytes:
             raise ProtocolError(Reason.REQUEST_BODY_TOO_LARGE, "length")
-        if self._scanner is not None:
-            self._scanner.feed(data)
+        if self._reader is not None:
+            self._reader.feed(data)
 
     def refuse(self, error: Exception) -> None:
         """Make `decide` deny the request, because reading it has failed."""
@@ -225,17 +241,19 @@ class Check:
             head.removed = tuple(line for line in head.removed if line[0] not in _FRAMING)
         is_empty = self.source is Source.ENVOY_GRPC and request.length == 0 and not self._body_bytes
         head.has_body = head.method not in BODILESS and not is_empty
-        lacks_body = False
-        if head.has_body and context.gate.snapshot.policy.model_max_bytes:
-            lacks_body = not self._set_model(head, is_whole=is_whole)
+        sources, missing = context.gate.snapshot.policy.sources, ""
+        if head.has_body and self._reader is not None:
+            missing = self._end_body(head, self._reader, is_whole=is_whole)
         decision = context.decide(head, None, now)
-        if not lacks_body or not isinstance(decision, Permit):
+        # A policy that lists its sources treats a missing body like any other unreadable one.
+        needs_body = missing and sources.reads_model and not sources.lists_sources
+        if not needs_body or not isinstance(decision, Permit):
             return decision
         # With the body, the gate might have denied this request.
         if is_observe_mode(decision.snapshot):
             decision.observed = decision.observed or Reason.POLICY_DENY
             return decision
-        message = f"the model can't be determined: {head.model_problem}"
+        message = f"the model can't be determined: {missing}"
         verdict = PolicyVerdict(Reason.POLICY_DENY, message=message)
         return Denial(Reason.POLICY_DENY, decision.snapshot, None, verdict)
 
@@ -246,20 +264,14 @@ class Check:
         is_traefik = self.source is Source.FORWARDED and not self._partial_marks
         return is_traefik or self._partial_marks == [b"false"]
 
-    def _set_model(self, head: RequestHead, *, is_whole: bool) -> bool:
-        """Set the model of the request. Return False if that needs a body which is missing."""
-        head.model = b""
-        problem, scanner = model_in_body.type_problem(head.headers), self._scanner
-        if problem is None:
-            if scanner is None or not is_whole:
-                is_envoy = self.source is not Source.FORWARDED
-                missing = _NO_BODY_FROM_ENVOY if is_envoy else _NO_BODY_FORWARDED
-                head.model_problem = _PARTIAL_BODY if self._body_bytes else missing
-                return False
-            scanner.end()
-            head.model, problem = scanner.model, scanner.problem
-        head.model_problem = "" if problem is None else problem.value
-        return True
+    def _end_body(self, head: RequestHead, reader: BodyReader, *, is_whole: bool) -> str:
+        """Store what the request will run. Return why a body that this needs is missing, or ""."""
+        missing = ""
+        if not is_whole and not reader.is_refused:
+            no_body = _NO_BODY_FORWARDED if self.source is Source.FORWARDED else _NO_BODY_FROM_ENVOY
+            missing = _PARTIAL_BODY if self._body_bytes else no_body
+        head.invocation = reader.end(missing)
+        return missing
 
     def _wait_for_disk(self) -> "asyncio.Future[None]":
         loop = asyncio.get_running_loop()

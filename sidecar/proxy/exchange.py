@@ -9,7 +9,7 @@ A permitted request takes these steps in one callback, without an await:
    the upstream connection, relay nothing of the response, and record the outcome `late`.
 
 Step 3 sends the bytes at once, because the upstream connection is open and its write buffer is
-empty. If the policy reads the model from the request body, the body was read before step 1.
+empty. If the policy reads a model or a tool from the body, the body was read before step 1.
 
 * `recheck` checks the permit again before each piece of the request or response is relayed, and
   after each piece of the request.
@@ -75,8 +75,8 @@ class Exchange(RecordedExchange):
                 self._total_deadline = now.boot + context.timeouts.total_ms * NS_PER_MS
         if (
             not self._request_body.done
-            and self._request.head.model is None
-            and not self._read_model(now)
+            and self._request.head.invocation is None
+            and not self._read_invocation(now)
         ):
             return
         self._connection.deadline = self._total_deadline  # `pool.py` limits the time to connect
@@ -120,18 +120,18 @@ class Exchange(RecordedExchange):
         body, self._unsent_body = self._unsent_body, b""
         self._send(decision, upstream, body, now)
 
-    def _read_model(self, now: Now) -> bool:
+    def _read_invocation(self, now: Now) -> bool:
         """Return whether the policy needs no more of the request body."""
         head, body = self._request.head, self._request_body
-        max_bytes = body.preread_limit or self._context.gate.snapshot.policy.model_max_bytes
-        if not max_bytes:
+        sources = self._context.gate.snapshot.policy.sources
+        if not (body.preread_limit or sources.max_bytes):
             return True
         if self._deny_early(now):
             return False
-        head.model = body.read_model(self._connection, max_bytes, self._context.body_files)
-        if head.model is None:
+        head.invocation = body.read_invocation(self._connection, sources, self._context.body_files)
+        if head.invocation is None:
             self._set_deadline(now)
-        return head.model is not None
+        return head.invocation is not None
 
     def _deny_early(self, now: Now) -> bool:
         """Deny the request if no body could make it permitted. Return whether it was denied."""
@@ -261,13 +261,22 @@ class Exchange(RecordedExchange):
             restart, progress = self._response.head is not None, self._context.limits.progress_bytes
             since = self._request_body.client_wait_start(now, progress, restart=restart)
         else:
-            left_ms = timeouts.response_ms if self._response.head is None else timeouts.stream_ms
+            left_ms = timeouts.response_ms
+            if self._response.head is not None:
+                left_ms = self._rule_stream_ms() or timeouts.stream_ms
             self._request_body.stop_client_wait()
         deadline = since + left_ms * NS_PER_MS if left_ms else 0
         for other in (self._total_deadline, self._drain_deadline):
             if other and (not deadline or other < deadline):
                 deadline = other
         self._connection.deadline = deadline
+
+    def _rule_stream_ms(self) -> int:
+        """Return the rule's own limit for a pause within the response, or 0."""
+        decision = self._decision
+        if not isinstance(decision, Permit) or decision.rule is None:
+            return 0
+        return decision.rule.stream_ms
 
     def _waits_for_client(self) -> bool:
         """Return whether the client delays the exchange, and not a full upstream connection."""
@@ -375,7 +384,7 @@ class Exchange(RecordedExchange):
         else:
             problem = failures.timed_out(
                 self._upstream, self._request.head, self._response.head, self._context.timeouts,
-                is_total=0 < self._total_deadline <= now.boot,
+                is_total=0 < self._total_deadline <= now.boot, rule_ms=self._rule_stream_ms(),
             )  # fmt: skip
             self._fail_upstream(Reason.UPSTREAM_TIMEOUT, problem, now)
 

@@ -1,9 +1,10 @@
 """The body of a request: read from the client's buffer and framed anew for the upstream.
 
 * Exactly the bytes of this request are read; the rest of the buffer belongs to the next request.
-* If the policy reads the model from the body, the body is buffered (`request_body_files.py`) until
-  it is complete or its model can't be determined. Then the same bytes are sent: the first of them
-  together with the request head, the rest as fast as the upstream reads.
+* If the policy reads a model or a tool from the body, the body is buffered until it is complete or
+  turns out to be unreadable (`request_body_files.py`). Then the same bytes are sent: the first of
+  them together with the request head, the rest as fast as the upstream reads. A small body that has
+  arrived with its head is read in the client's buffer.
 * The timeout for the body restarts after each `limits.progress` bytes, not after each byte, so a
   client can't keep an exchange open by sending very slowly.
 
@@ -12,7 +13,8 @@ Source: RFC 9112 sections 6 and 7.
 
 from sidecar.core.instant import Now
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request import model_in_body
+from sidecar.core.request.invocation import Invocation
+from sidecar.core.request.sources import BodyReader, Sources
 from sidecar.proxy.context import Connection
 from sidecar.proxy.error_forms.caller import caller_of
 from sidecar.proxy.error_forms.forms import Caller
@@ -41,8 +43,17 @@ class RequestBody:
     """
 
     __slots__ = (
-        "_body", "_buffered", "_client_wait_start", "_first", "_last", "_period_bytes", "_request",
-        "_scanner", "done", "paused", "preread_limit",
+        "_body",
+        "_buffered",
+        "_client_wait_start",
+        "_first",
+        "_last",
+        "_period_bytes",
+        "_reader",
+        "_request",
+        "done",
+        "paused",
+        "preread_limit",
     )  # fmt: skip
 
     def __init__(self, request: ParsedRequest, limits: BodyLimits) -> None:
@@ -51,7 +62,7 @@ class RequestBody:
         self._period_bytes = 0  # received since `_client_wait_start`
         self._client_wait_start = 0  # boot time when the timeout last restarted; 0 if it is off
         self._buffered: WaitingBody | None = None  # payload that was read before the decision
-        self._scanner: model_in_body.ModelScanner | None = None
+        self._reader: BodyReader | None = None
         self._first = self._last = b""  # the edges of the payload, which hold a JSON-RPC ID
         self.preread_limit = 0
         self.paused = False
@@ -79,57 +90,49 @@ class RequestBody:
         ends = self.done and not self.paused
         return serializer.chunk(payload) + (serializer.LAST_CHUNK if ends else b"")
 
-    def read_model(
-        self, connection: Connection, max_bytes: int, files: BodyFiles | None = None
-    ) -> bytes | None:
-        """Read and buffer the body before the decision, to find the model that it names.
+    def read_invocation(
+        self, connection: Connection, sources: Sources, files: BodyFiles | None = None
+    ) -> Invocation | None:
+        """Read and buffer the body before the decision, to find what the request will run.
 
         A client that expects `100 Continue` gets it here, before the upstream has seen the request.
 
         Args:
             connection: The client connection.
-            max_bytes: How many bytes may be buffered in memory.
-            files: Buffers the rest. If None, the model of a longer body is unknown.
+            sources: What to read. Only the first call for a body uses it.
+            files: Buffers what exceeds `sources.max_bytes`. If None, a longer body is unreadable.
 
         Returns:
-            The model; empty if it can't be determined; None if more of the body is needed.
+            The result, or None if more of the body is needed.
 
         Raises:
             ProtocolError: The body is malformed, or the client closed its side before the end.
         """
-        request, buffered, scanner = self._request, self._buffered, self._scanner
-        if buffered is None or scanner is None:
-            problem = model_in_body.type_problem(request.head.headers)
-            if problem is not None:
-                return self._set_model_unknown(problem)
-            too_long = (request.length or 0) - max_bytes
-            no_space = files.space_problem(too_long) if files is not None else NoSpace.MEMORY
-            if too_long > 0 and no_space is not None:
-                return self._set_model_unknown(no_space)
+        request, buffered, reader = self._request, self._buffered, self._reader
+        if buffered is None or reader is None:
+            length, max_bytes = request.length or 0, sources.max_bytes
+            if 0 < length <= len(connection.buffer) and length <= min(max_bytes, TURN_BYTES):
+                return sources.read(request.head, connection.buffer[:length])
+            self._reader = reader = sources.reader(request.head)
+            no_space = NoSpace.MEMORY if files is None else files.space_problem(length - max_bytes)
+            if reader.problem or (length > max_bytes and no_space is not None):
+                return self._end_preread(reader, no_space)
             self._buffered = buffered = WaitingBody(
                 max_bytes, files, lambda: self._on_file_io(connection)
             )
-            self._scanner = scanner = model_in_body.ModelScanner()
             self.preread_limit = max_bytes
         self.paused = buffered.is_full
         if self.paused:
             return None
         payload = self._decode(connection, TURN_BYTES)
         buffered.add(payload)
-        scanner.feed(payload)
-        if self.done:
-            scanner.end()
-        problem_found = scanner.problem or buffered.problem
-        if problem_found is not None:
-            return self._set_model_unknown(problem_found)
-        if not self.done:
-            if request.expects:
-                request.expects = False
-                connection.write(serializer.CONTINUE)
-            return None
-        self.preread_limit = 0
-        self._scanner = None
-        return scanner.model
+        reader.feed(payload)
+        if self.done or reader.problem or buffered.problem:
+            return self._end_preread(reader, buffered.problem)
+        if request.expects:
+            request.expects = False
+            connection.write(serializer.CONTINUE)
+        return None
 
     def discard(self, connection: Connection) -> bool:
         """Discard what has arrived, and return whether the body was complete.
@@ -181,11 +184,10 @@ class RequestBody:
         """Switch the timeout off, because the exchange doesn't wait for the client."""
         self._client_wait_start = 0
 
-    def _set_model_unknown(self, problem: model_in_body.Problem | NoSpace) -> bytes:
-        self._request.head.model_problem = problem.value
+    def _end_preread(self, reader: BodyReader, no_space: NoSpace | None) -> Invocation:
         self.preread_limit = 0
-        self._scanner = None
-        return b""
+        self._reader = None
+        return reader.end("" if no_space is None else no_space.value)
 
     def _on_file_io(self, connection: Connection) -> None:
         if self.preread_limit and self._buffered is not None:
@@ -199,7 +201,7 @@ class RequestBody:
     def _discard_buffered(self) -> None:
         if self._buffered is not None:
             self._buffered.close()
-        self._buffered = self._scanner = None
+        self._buffered = self._reader = None
         self.paused = False
 
     def _decode(self, connection: Connection, max_bytes: int = 0) -> bytes:

@@ -10,6 +10,7 @@ from sidecar.core import canonical
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import audit_policy, policy, policy_body
 from sidecar.ext_authz import answer, check
 from sidecar.fence import check as fence_check
@@ -115,7 +116,7 @@ async def test_a_websocket_handshake_is_decided_as_in_the_path(adapter, sign):
         headers=(policy_body.HeaderEquals(name="upgrade", value="websocket"),),
     )  # fmt: skip
     body = policy.PolicyBody(
-        type=policy.TYPE, name="p", rules=(rule,), model=policy_body.ModelBody(max_bytes=1024)
+        type=policy.TYPE, name="p", rules=(rule,), model=ModelBody(max_bytes=1024)
     )
     async with answering() as servers:
         assert await verdict((b"upgrade", b"h2c"), (b"x-note", b"websocket")) == "permit"

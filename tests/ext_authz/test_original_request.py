@@ -9,6 +9,7 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, policy_body
 from sidecar.ext_authz import original_request
 from tests.ext_authz.adapters import ADAPTERS, JSON, Request, answering
@@ -55,7 +56,7 @@ def made_policy():
         rule("gold", "permit", "/gold", ("x-tier", "gold")),
         rule("chat", "permit", "/v1/**"),
     )
-    model = policy_body.ModelBody(max_bytes=1024)
+    model = ModelBody(max_bytes=1024)
     body = policy.PolicyBody(type=policy.TYPE, name="p", rules=rules, model=model)
     return policy.parse(canonical.dump(body))
 

@@ -10,6 +10,7 @@ from sidecar.core import canonical
 from sidecar.core.decision import partial_halts
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.reason import Reason
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, policy_body
 from tests.builders import make_epoch, make_trust
 from tests.proxy.world import World, made_policy, request, running
@@ -23,7 +24,7 @@ async def serving_small(**asks: Any) -> AsyncIterator[World]:
     """Yield a world whose policy reads the model from bodies and permits only `small`."""
     body = canonical.load(made_policy().raw, policy.PolicyBody, policy.MAX_BYTES)
     said = {name: getattr(body, name) for name in body.__struct_fields__}
-    said |= {"budgets": BUDGETS, "model": policy_body.ModelBody(max_bytes=1024), **asks}
+    said |= {"budgets": BUDGETS, "model": ModelBody(max_bytes=1024), **asks}
     made = policy.parse(canonical.dump(policy.PolicyBody(**said)))
     epoch = make_epoch(make_trust(), policy_blob=made.raw)
     async with running() as world:

@@ -12,7 +12,8 @@ from sidecar.core import canonical
 from sidecar.core.decision.gate import Permit
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
-from sidecar.core.rules import policy, policy_body, routes
+from sidecar.core.request.source_body import ModelBody
+from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import Policy
 from tests import clauses
 from tests.proxy.world import Client, Received, World, made_policy, request, running
@@ -27,7 +28,7 @@ CONTINUE = b"HTTP/1.1 100 Continue\r\n\r\n"
 def reading(max_bytes: int = MAX_BYTES) -> Policy:
     body = canonical.load(made_policy().raw, policy.PolicyBody, policy.MAX_BYTES)
     asks = {name: getattr(body, name) for name in body.__struct_fields__}
-    asks["model"] = policy_body.ModelBody(max_bytes=max_bytes)
+    asks["model"] = ModelBody(max_bytes=max_bytes)
     return policy.parse(canonical.dump(policy.PolicyBody(**asks)))
 
 
@@ -63,7 +64,8 @@ def chunked(*pieces: bytes, headers: str = JSON) -> bytes:
 
 
 def models(world: World) -> list[bytes | None]:
-    return [head.model for _, head, _ in world.recorder.decisions if head is not None]
+    found = (head.invocation for _, head, _ in world.recorder.decisions if head is not None)
+    return [one and b"".join(one.models) for one in found]
 
 
 async def half_sent(world: World) -> Client:

@@ -28,6 +28,7 @@ from sidecar.audit.format.counted_denials import DenialCounter
 from sidecar.audit.write.annotations import (
     NO_POLICY_FIELDS,
     PolicyFields,
+    invocation_names,
     policy_fields,
     with_problem,
 )
@@ -52,10 +53,8 @@ from sidecar.core.log.record import (
     StateType,
 )
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request import requested_model
 from sidecar.core.request.head import RequestHead, single_value
 from sidecar.core.rules import audit_policy, effective_limits
-from sidecar.core.rules.policy import PolicyVerdict
 from sidecar.core.rules.routes import Route
 
 METHOD_MAX_BYTES = 32
@@ -72,7 +71,6 @@ _MIRROR_MARK = (record.MIRROR_ANNOTATION, "true")
 
 _encode = msgspec.json.Encoder().encode
 _path_max = record.PATH_MAX_BYTES
-_MODEL_PATHS = requested_model.MODEL_PATHS
 
 
 class Recorder:
@@ -159,7 +157,7 @@ class Recorder:
         headers, subject, tenant = (
             self._request_fields(head) if recording.records_headers and head else NO_REQUEST_FIELDS
         )
-        annotations, clause = self._annotations(decision.verdict, head)
+        annotations, clause = self._annotations(decision, head)
         if isinstance(decision, Denial):
             annotations = with_problem(annotations, decision, now)
         line = _encode(
@@ -198,16 +196,15 @@ class Recorder:
             return False
         return _is_mirrored(head) or self.share.admit(code, rule, now)
 
-    def _annotations(self, verdict: PolicyVerdict | None, head: RequestHead | None) -> PolicyFields:
-        model, header = "", self._snapshot.routes.model_header
-        if (
-            head
-            and self._records_model
-            and (head.model or header or head.path.startswith(_MODEL_PATHS))
-        ):
-            model = requested_model.find(head, header, reads_path=self._recording.paths)
-        is_plain = verdict is None and not model and not (head and head.annotations)
-        return NO_POLICY_FIELDS if is_plain else policy_fields(verdict, head, model)
+    def _annotations(self, decision: Permit | Denial, head: RequestHead | None) -> PolicyFields:
+        verdict = decision.verdict
+        if head is None:
+            return policy_fields(verdict, None)
+        names = invocation_names(
+            decision, head, records_model=self._records_model, reads_path=self._recording.paths
+        )
+        is_plain = verdict is None and not names and not head.annotations
+        return NO_POLICY_FIELDS if is_plain else policy_fields(verdict, head, names)
 
     def _handle_unwritten(self, decision_id: str, line: bytes, *, denied: bool) -> None:
         """Close the gate. A permit without a record is not valid; a denial waits for room."""

@@ -34,7 +34,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.core.rules.epoch_removals import EpochInventory, find_removals
 from sidecar.signer import Signer
 
-ScopeKind = Literal["global", "service", "route", "model", "tenant", "instance", "drill"]
+ScopeKind = Literal["global", "service", "route", "model", "tool", "tenant", "instance", "drill"]
 
 
 @dataclass(frozen=True, slots=True)

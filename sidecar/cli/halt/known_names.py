@@ -20,8 +20,9 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Scope
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, routes
-from sidecar.core.rules.policy_body import ModelBody, PolicyBody, RolloutBody
+from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
 from sidecar.core.rules.routes import RouteTableBody
 
 

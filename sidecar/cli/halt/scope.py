@@ -26,6 +26,7 @@ _VALUE = (
 )
 _VALUE_RULES = {
     "service": _NAME, "route": _NAME, "instance": _INSTANCE, "model": _VALUE, "tenant": _VALUE,
+    "tool": _VALUE,
 }  # fmt: skip
 _EFFECTS = {
     "global": "every sidecar",
@@ -33,6 +34,7 @@ _EFFECTS = {
     "instance": "the sidecar {}",
     "route": "requests that take route {}",
     "model": "requests for model {}, and those whose model is unknown",
+    "tool": "calls of tool {}, and requests whose tool is unknown",
     "tenant": "requests of tenant {}, and those whose tenant is unknown",
     "drill": "nothing",
 }

@@ -15,7 +15,7 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType
 
-from sidecar.cli.manifests import manifest, rules
+from sidecar.cli.manifests import manifest, rules, sources
 from sidecar.cli.manifests.expressions import Expressions, string
 from sidecar.cli.manifests.manifest import ManifestReader
 from sidecar.cli.manifests.value_types import (
@@ -29,7 +29,6 @@ from sidecar.cli.manifests.value_types import (
     name,
     nonempty_list_of,
     number,
-    size,
     text,
     typed,
     words,
@@ -40,13 +39,11 @@ from sidecar.core.request import credential_headers
 from sidecar.core.rules import audit_policy, clause_check, policy_body
 from sidecar.core.rules.audit_policy import AuditPolicyBody
 from sidecar.core.rules.policy_body import (
-    BODY_MAX_BYTES,
     PERCENT_MAX,
     AnnotationBody,
     BudgetsBody,
     FieldValue,
     Identifier,
-    ModelBody,
     ParentBody,
     PolicyBody,
     RolloutBody,
@@ -83,6 +80,7 @@ def body(reader: ManifestReader, root: Node, other: _ReadOther | None) -> Policy
     values.pop("", None)  # only checked
     _check_rules(reader, spec, nodes)
     _check_names(reader, nodes)
+    _check_budgets(reader, nodes, values)
     match, conditions = values.pop("match", None), values.pop("conditions", UNSET)
     if match is not None:
         rule = {"methods": (), "headers": (), "in_flight": "cut", "conditions": conditions, **match}
@@ -128,6 +126,16 @@ def _check_rules(reader: ManifestReader, spec: Node | None, nodes: dict[str, Nod
         reader.add_problem(nodes["matchConditions"].origin, "spec.matchConditions", problem)
     if isinstance(spec, Table) and "rules" not in nodes:
         reader.add_problem(spec.origin, "spec.rules", "is missing; a policy needs rules or match")
+
+
+def _check_budgets(reader: ManifestReader, nodes: dict[str, Node], values: dict[str, Any]) -> None:
+    budgets: BudgetsBody = values.get("budgets", BudgetsBody())
+    if budgets.tools and values.get("tools", "none") == "none":
+        problem = "needs spec.tools: {from: jsonrpc, maxBytes: 64KiB}, which reads the tool"
+        reader.add_problem(nodes["budgets"].origin, "spec.budgets.tools", problem)
+    if budgets.models and values.get("model") == "none":
+        problem = "has no effect, because spec.model says that the service runs no model"
+        reader.add_problem(nodes["budgets"].origin, "spec.budgets.models", problem)
 
 
 def _check_names(reader: ManifestReader, nodes: dict[str, Node]) -> None:
@@ -238,23 +246,12 @@ _BUDGETS = mapping(
         "models": nonempty_list_of(_ATTRIBUTE, "Permitted models.", distinct="", called="model"),
         "regions": nonempty_list_of(name(""), "Permitted regions.", distinct="", called="region"),
         "tenants": nonempty_list_of(_ATTRIBUTE, "Permitted tenants.", distinct="", called="tenant"),
+        "tools": nonempty_list_of(_ATTRIBUTE, "Permitted tools.", distinct="", called="tool"),
     },
     required=(),
     about="Limits that apply in addition to those of the epoch and the configuration.",
     empty="must contain one of maxAge, maxAuditLag, minQuorum, models, regions, tenants, "
-    "or be omitted",
-)
-_MODEL = mapping(
-    ModelBody,
-    {
-        "from": constant("body"),
-        "maxBytes": size(
-            "Part of a body that is kept in memory until its model is known; at most 1MiB. The "
-            "rest is kept in a temporary file.",
-            BODY_MAX_BYTES,
-        ),
-    },
-    about="Read the model of a request from its JSON body.",
+    "tools, or be omitted",
 )
 _PARENT = mapping(
     ParentBody,
@@ -328,7 +325,8 @@ SPEC = mapping(
         "validations": rules.validations("Validations for every request that a rule permits."),
         "auditAnnotations": replace(_ANNOTATIONS, read=_annotations).signed_as("annotations"),
         "budgets": _BUDGETS,
-        "model": _MODEL,
+        "model": sources.MODEL,
+        "tools": sources.TOOLS,
         "parent": _PARENT,
         "rollout": _ROLLOUT,
         "audit": replace(_AUDIT, read=_audit),

@@ -11,12 +11,15 @@ from sidecar.cli.manifests.value_types import (
     list_of,
     mapping,
     name,
+    nonempty_list_of,
     text_of,
+    typed,
 )
 from sidecar.config import units
 from sidecar.config.yaml_document import Node, Scalar, Table
 from sidecar.core import canonical
 from sidecar.core.rules import routes
+from sidecar.core.rules.served_models import ModelName, ServedModelBody
 
 KIND = "RouteTable"
 
@@ -53,6 +56,15 @@ def _check_upstream(
     if isinstance(node, Scalar) and node.text is not None and node.text not in upstreams:
         problem = f"no upstream is named {node.text!r}{manifest.suggest(node.text, upstreams)}"
         reader.add_problem(node.origin, f"{path}.upstream", problem)
+
+
+def _route(reader: ManifestReader, node: Node, path: str) -> routes.RouteBody:
+    count = len(reader.problems)
+    route: routes.RouteBody = _ROUTE.read(reader, node, path)
+    if len(reader.problems) == count:
+        for problem in routes.model_problems(route):
+            reader.add_problem(node.origin, path, problem)
+    return route
 
 
 def _upstreams(
@@ -119,8 +131,32 @@ _UPSTREAMS = ValueType(
     _upstreams,
 )
 _UPSTREAM = text_of(schema_parts.name("Name of an upstream."))
+_MODEL_NAME = typed(ModelName, "at most 256 characters of printable ASCII, without commas")
+_NAMES = {
+    "name": _MODEL_NAME,
+    "aliases": nonempty_list_of(_MODEL_NAME, "Other names that the service takes for the model."),
+}
+_USES = nonempty_list_of(_MODEL_NAME, "Other listed models that may run for this one.")
 _ROUTE = mapping(
-    routes.RouteBody, {"name": name("Unique name."), "paths": PATHS, "upstream": _UPSTREAM}
+    routes.RouteBody,
+    {
+        "name": name("Unique name."),
+        "paths": PATHS,
+        "upstream": _UPSTREAM,
+        "models": nonempty_list_of(
+            mapping(ServedModelBody, {**_NAMES, "uses": _USES}, required=("name",)),
+            "The models that the route serves; any other name is unknown.",
+            called="model",
+        ),
+        "onlyModel": mapping(
+            ServedModelBody,
+            _NAMES,
+            required=("name",),
+            about="The model that the service runs whatever a request says.",
+        ),
+    },
+    required=("name", "paths", "upstream"),
+    keywords={"not": {"required": ["models", "onlyModel"]}},
 )
 _TARGET = ValueType({"type": "string", "pattern": f"^(/{schema_parts.LETTER}*)+$"}, _target)
 _EXEMPT = mapping(routes.ExemptBody, {"target": _TARGET, "upstream": _UPSTREAM})
@@ -130,7 +166,7 @@ SPEC = mapping(
     {
         "upstreams": _UPSTREAMS,
         "routes": list_of(
-            _ROUTE,
+            ValueType(_ROUTE.schema, _route, _ROUTE.keys),
             "Routes; the first that matches is used. Without one, the request is denied.",
             distinct="name",
         ),

@@ -69,6 +69,10 @@ def _rule(reader: ManifestReader, node: Node, path: str) -> RuleBody:
     if rule.action == "deny" and isinstance(node, Table) and "validations" in node.items:
         problem = "not allowed in a deny rule, which permits no requests; use matchConditions"
         reader.add_problem(node.items["validations"].origin, f"{path}.validations", problem)
+    for key in ("runs", "streamTimeout"):
+        if rule.action == "deny" and isinstance(node, Table) and key in node.items:
+            problem = "not allowed in a deny rule, which permits no requests"
+            reader.add_problem(node.items[key].origin, f"{path}.{key}", problem)
     return rule
 
 
@@ -134,12 +138,20 @@ _RULE = mapping(
         **MATCHING,
         "matchConditions": conditions("Conditions that must all be true for the rule to match."),
         "validations": validations("Validations for the requests that this rule permits."),
+        "runs": words(
+            "nothing: the requests run no model and no tool; stored-output: they deliver what a "
+            "model has produced before.",
+            "nothing",
+            "stored-output",
+        ),
+        "streamTimeout": duration("Longest pause within a response; replaces timeouts.stream."),
     },
     required=("name", "action", "paths"),
     keywords={
         "not": {
             "properties": {"action": spellings.word_schema(["deny"])},
-            "required": ["action", "validations"],
+            "required": ["action"],
+            "anyOf": [{"required": [key]} for key in ("validations", "runs", "streamTimeout")],
         }
     },
 )

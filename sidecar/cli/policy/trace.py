@@ -13,9 +13,8 @@ from sidecar.cli.policy import expression_values
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.expression_values import Part
 from sidecar.core import canonical
-from sidecar.core.decision.gate import TWO_MODELS, check_partial_halts, closed_reason
+from sidecar.core.decision.gate import TWO_MODELS, check_partial_halts, closed_reason, runs_of
 from sidecar.core.decision.problem import of_unrouted_path
-from sidecar.core.request.head import has_model_conflict
 from sidecar.core.rules import clauses
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.evaluation_context import GETTERS, EvaluationContext, Getter
@@ -224,14 +223,15 @@ def reason_without_rules(
         return f"no route matches the path, so the policy was not evaluated{hint}"
     snapshot, head = fixture.snapshot(policy, routes), fixture.head_under(policy)
     budgets = snapshot.partial_halts
-    if budgets is not None and check_partial_halts(snapshot, budgets, route, head) is not None:
+    runs = runs_of(snapshot, route, head, fixture.now)
+    if budgets is not None and check_partial_halts(snapshot, budgets, route, head, runs):
         problem = "the budgets of the policy do not list the model or tenant of the request"
-        detail = budgets.explain(routes, head)
-        return f"{problem}: {detail}" if detail else problem
+        found = budgets.check_request(policy.sources, routes, route, head, runs)
+        return f"{problem}: {found.message}" if found and found.message else problem
     orphaned = None if policy.parent is None else policy.parent.denial_reason(fixture.head.parent)
     if orphaned is not None:
         return f"the parent decision does not meet the policy: {orphaned.code} {orphaned.slug}"
-    has_two_models = head.model and has_model_conflict(head, routes.model_header)
+    has_two_models = policy.sources.has_conflict(head, routes.model_header)
     return TWO_MODELS.message if has_two_models else ""
 
 

@@ -5,7 +5,8 @@ Rules:
 * `decide` is a pure function of one snapshot: it does no I/O, takes no lock and raises nothing.
 * Only this file creates a `Permit`, and the upstream can't be reached without one.
 * The checks have a fixed order: exemption, holds, lease, route, partial halts, parent decision,
-  policy. So each request has one reason.
+  policy. So each request has one reason. Halts and budgets of models and tools leave out a request
+  whose permit rule says that it runs none.
 * An exemption and a permit have different types, so that an exemption is never taken for a permit
   under a lease.
 * If the epoch or its policy has the mode `observe`, requests that the policy denies are forwarded,
@@ -27,10 +28,11 @@ from sidecar.core.decision.problem import Problem, of_special_path, of_unrouted_
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.reason import Reason
-from sidecar.core.request.head import RequestHead, has_model_conflict, has_no_model
+from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import effective_limits
 from sidecar.core.rules.evaluation_context import EvaluationContext
 from sidecar.core.rules.policy import PolicyVerdict
+from sidecar.core.rules.policy_body import Runs
 from sidecar.core.rules.routes import EXEMPT_METHODS, Route, UpstreamAddress
 from sidecar.core.rules.rule import Rule
 
@@ -57,6 +59,11 @@ class Permit:
     observed: Reason | None = None
     verdict: PolicyVerdict | None = None
     token: bytes = b""
+
+    @property
+    def runs(self) -> Runs | None:
+        """What the rule that permits the request says about it, if anything."""
+        return None if self.rule is None or self.observed is not None else self.rule.runs
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,16 +123,17 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
     route = snapshot.routes.match(head.path)
     if route is None:
         return deny_unrouted(snapshot, head)
-    partial_halts = snapshot.partial_halts
+    policy, partial_halts = snapshot.policy, snapshot.partial_halts
     if (
         partial_halts is not None
-        and partial_halts.check_request(snapshot.routes, route.name, head) is not None
+        and partial_halts.check_request(policy.sources, snapshot.routes, route, head) is not None
     ):
-        decision = check_partial_halts(snapshot, partial_halts, route, head)
+        runs = runs_of(snapshot, route, head, now)
+        decision = check_partial_halts(snapshot, partial_halts, route, head, runs)
         if decision is not None:
             return decision
-    policy = snapshot.policy
-    if head.model or head.is_websocket or snapshot.parent_required or not policy.has_only_rules:
+    has_body_model = head.invocation is not None and not policy.sources.lists_sources
+    if has_body_model or head.is_websocket or snapshot.parent_required or not policy.has_only_rules:
         return _decide_in_full(snapshot, route, head, now)
     rule = policy.match(head)
     if rule is not None and rule.permits:
@@ -139,38 +147,39 @@ def deny_unrouted(snapshot: Snapshot, head: RequestHead) -> Denial:
     return Denial(Reason.ROUTE_UNKNOWN, snapshot, None, None, problem)
 
 
+def runs_of(snapshot: Snapshot, route: Route, head: RequestHead, now: Now) -> Runs | None:
+    """Return `runs` of the rule that would permit a request if nothing was halted, or None."""
+    if not any(rule.runs for rule in snapshot.policy.rules):
+        return None
+    decision = _decide_in_full(snapshot, route, head, now)
+    return decision.runs if isinstance(decision, Permit) else None
+
+
 def check_partial_halts(
-    snapshot: Snapshot, partial_halts: PartialHalts, route: Route, head: RequestHead
-) -> Permit | Denial | None:
-    """Decide about a request that a partial halt, the scope of the epoch or a budget matches.
+    snapshot: Snapshot, partial_halts: PartialHalts, route: Route, head: RequestHead,
+    runs: Runs | None,
+) -> Permit | Denial | None:  # fmt: skip
+    """Decide about a request that a partial halt, the scope of the epoch or a budget may match.
 
     Returns:
-        A denial, a permit in the mode `observe`, or None if the request may continue after all. If
-        the policy reads the model from the body, a GET request without a model runs none, so halts
-        of models do not affect it.
+        A denial, a permit in the mode `observe`, or None if the request may continue after all.
     """
     routes, policy, epoch = snapshot.routes, snapshot.policy, snapshot.epoch
-    reads_body = policy.model_max_bytes and head.method in EXEMPT_METHODS
-    if reads_body and has_no_model(head, routes.model_header):
-        partial_halts = partial_halts.without_models()
-    reason = partial_halts.check_request(routes, route.name, head)
-    if reason is None:
+    found = partial_halts.check_request(policy.sources, routes, route, head, runs)
+    if found is None:
         return None
-    if reason is Reason.POLICY_DENY and epoch is not None and is_observe_mode(snapshot):
+    if found.reason is Reason.POLICY_DENY and epoch is not None and is_observe_mode(snapshot):
         enforced = partial_halts.without_budgets(epoch, policy)
-        reason = enforced.check_request(routes, route.name, head)
-        if reason is None:
+        found = enforced.check_request(policy.sources, routes, route, head, runs)
+        if found is None:
             parent_decision = _check_parent(snapshot, route, head)
             return (
                 Permit(snapshot, route, None, Reason.POLICY_DENY)
                 if parent_decision is None
                 else parent_decision
             )
-        partial_halts = enforced
-    message = partial_halts.explain(routes, head)
-    return Denial(
-        reason, snapshot, None, PolicyVerdict(reason, message=message) if message else None
-    )
+    verdict = PolicyVerdict(found.reason, message=found.message) if found.message else None
+    return Denial(found.reason, snapshot, None, verdict)
 
 
 def _decide_in_full(
@@ -183,7 +192,7 @@ def _decide_in_full(
     parent_decision = _check_parent(snapshot, route, head)
     if parent_decision is not None:
         return parent_decision
-    if head.model and has_model_conflict(head, snapshot.routes.model_header):
+    if snapshot.policy.sources.has_conflict(head, snapshot.routes.model_header):
         return _deny_or_observe(snapshot, route, None, head, TWO_MODELS)
     if snapshot.policy.has_expressions or head.is_websocket:
         return _evaluate_policy(snapshot, route, head, now)
@@ -292,10 +301,8 @@ def recheck(snapshot: Snapshot, permit: Permit, head: RequestHead, now: Now) -> 
         closed, partial_halts = closed_reason(snapshot, now), snapshot.partial_halts
         if partial_halts is None or partial_halts is before.partial_halts or snapshot.holds:
             return closed
-        if partial_halts.check_request(snapshot.routes, permit.route.name, head) is None:
-            return closed
         # The halt takes precedence over an expired lease, which would permit the exchange to drain.
-        halted = check_partial_halts(snapshot, partial_halts, permit.route, head)
+        halted = check_partial_halts(snapshot, partial_halts, permit.route, head, permit.runs)
         return halted.reason if isinstance(halted, Denial) else closed
     decision = decide(snapshot, head, now)
     match decision:

@@ -3,44 +3,60 @@
 Rules:
 
 * Only the scope `global` and a matching `service` or `instance` stop a whole sidecar. If a sidecar
-  does not know its own name, any name matches. The scopes `route`, `model` and `tenant` deny the
-  matching requests.
-* In doubt, the halt applies. A scope without a value stops everything. If the model or tenant of a
-  request can't be determined, a halt of any model or tenant applies to it.
-* Model and tenant are read from the headers that the signed route table names, and compared byte
-  for byte. If the policy reads the model from the body, a halt applies if header or body name its
-  model. The model of a WebSocket can't be determined.
-* An epoch may be limited to some tenants, and the budgets of its policy to some tenants and models.
-  Other requests are denied, as are those whose tenant or model can't be determined. If epoch and
-  policy both list tenants, a request must match both lists.
-* A budget of models does not apply to a request without a body and without the header, such as `GET
-  /v1/models`. A request with a body must name a model.
+  does not know its own name, any name matches. The scopes `route`, `model`, `tool` and `tenant`
+  deny the matching requests.
+* In doubt, the halt applies. A scope without a value stops everything. If the model, tool or tenant
+  of a request can't be determined, a halt of any model, tool or tenant applies to it.
+* Models and tools come from the sources of the policy (`core/request/sources.py`). The tenant is
+  read from the header that the signed route table names, and compared byte for byte.
+* If the route lists its models, a name outside the list is unknown. Without a list, a halt covers
+  the usual spellings of its name (`core/request/model_names.py`).
+* An epoch may be limited to some tenants, and the budgets of its policy to some tenants, models and
+  tools. Other requests are denied, as are those for which the name can't be determined. If epoch
+  and policy both list tenants, a request must match both lists.
+* If a policy lists no sources, a budget of models does not apply to a request without a body and
+  without the header. If such a policy reads the body, a halt does not apply to such a GET request.
 
-The sets are compiled when orders or epoch change, so the hot path only looks up names.
+The sets are compiled when orders or epoch change.
 """
 
 from dataclasses import dataclass, replace
-from typing import Literal, assert_never
+from functools import lru_cache
+from typing import Literal, NamedTuple, assert_never
 
 from msgspec import UNSET
 
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import OrderSet, Scope
 from sidecar.core.reason import Reason
-from sidecar.core.request.head import (
-    RequestHead,
-    certain_model,
-    has_no_model,
-    single_value,
-    unknown_model_reason,
-)
+from sidecar.core.request import model_names
+from sidecar.core.request.head import RequestHead, single_value
+from sidecar.core.request.invocation import Invocation
+from sidecar.core.request.model_names import Spelling
+from sidecar.core.request.sources import NOT_LISTED, Sources, no_place
 from sidecar.core.rules.policy import Policy
-from sidecar.core.rules.routes import RouteTable
+from sidecar.core.rules.policy_body import Runs
+from sidecar.core.rules.routes import EXEMPT_METHODS, Route, RouteTable
+from sidecar.core.rules.served_models import ServedModels
+
+PARTIAL_KINDS = ("route", "model", "tool", "tenant")  # scopes that stop some requests of a sidecar
+OUTSIDE_LIST = "the route table does not list this model"
+STORED_OUTPUT = "the request delivers stored output, which any model may have produced"
+
+
+class Objection(NamedTuple):
+    """Why a halt or a limit denies a request. `message` is for the client, and may be empty."""
+
+    reason: Reason
+    message: str = ""
+
+
+_HALTED = Objection(Reason.HALT_SCOPED)
 
 
 @dataclass(frozen=True, slots=True)
 class PartialHalts:
-    """The halts of routes, models and tenants, and the tenants and models that are served.
+    """The halts of routes, models, tools and tenants, and the ones that are served.
 
     Attributes:
         routes: Names of halted routes.
@@ -48,6 +64,8 @@ class PartialHalts:
         tenants: Halted tenants.
         served_tenants: Tenants that both epoch and policy serve; None for all, empty for none.
         served_models: Models that the policy serves; None for all.
+        tools: Halted tools, in lower case.
+        served_tools: Tools that the policy serves; None for all.
     """
 
     routes: frozenset[str] = frozenset()
@@ -55,51 +73,83 @@ class PartialHalts:
     tenants: frozenset[bytes] = frozenset()
     served_tenants: frozenset[bytes] | None = None
     served_models: frozenset[bytes] | None = None
+    tools: frozenset[bytes] = frozenset()
+    served_tools: frozenset[bytes] | None = None
 
-    def check_request(self, table: RouteTable, route: str, head: RequestHead) -> Reason | None:
+    def check_request(
+        self, sources: Sources, table: RouteTable, route: Route, head: RequestHead,
+        runs: Runs | None = None,
+    ) -> Objection | None:  # fmt: skip
         """Return why a request is denied, or None.
 
         Args:
+            sources: Where the policy in force finds models and tools.
             table: The route table in force, which names the headers of model and tenant.
-            route: Name of the route of the request.
+            route: The route of the request.
             head: The request head.
+            runs: What the rule that permits the request says about it, if anything.
         """
-        if route in self.routes:
-            return Reason.HALT_SCOPED
-        if self.models or self.served_models is not None:
-            model = certain_model(head, table.model_header) or None
-            served = self.served_models
-            if served is not None and model is None and has_no_model(head, table.model_header):
-                served = None
-            reason = _check_name(model, self.models, served)
-            if reason is not None:
-                return reason
-        if self.tenants or self.served_tenants is not None:
-            tenant = _value(head, table.tenant_header)
-            return _check_name(tenant, self.tenants, self.served_tenants)
-        return None
-
-    def without_models(self) -> "PartialHalts":
-        """Return a copy without the halts of models."""
-        return replace(self, models=frozenset())
+        if route.name in self.routes:
+            return _HALTED
+        found = None
+        if runs == "stored-output" and self.models and sources.runs_models:
+            only = None if route.models is None or route.models.only is None else route.models
+            if only is None or only.stopped_by(self.models, sources.spelling):
+                return _unknown("model", STORED_OUTPUT, Reason.HALT_SCOPED)
+        if runs is None and sources.runs_models and (self.models or self.served_models is not None):
+            found = self._check_models(sources, table.model_header, route.models, head)
+        if found is None and runs is None and (self.tools or self.served_tools is not None):
+            found = self._check_tools(sources.resolve(head, None))
+        if found is None and (self.tenants or self.served_tenants is not None):
+            name = table.tenant_header
+            found = self._check_tenant(None if name is None else single_value(head.headers, name))
+        return found
 
     def without_budgets(self, epoch: Epoch, policy: Policy) -> "PartialHalts":
         """Return a copy without the limits in the budgets of the policy."""
         served = self.served_tenants
         if _budget(policy, "tenants") is not None:
             served = _to_names(epoch.predicate.scope.tenants)
-        return replace(self, served_tenants=served, served_models=None)
+        return replace(self, served_tenants=served, served_models=None, served_tools=None)
 
-    def explain(self, table: RouteTable, head: RequestHead) -> str:
-        """Return a message for the client of a denied request, or an empty string."""
-        if self.models or self.served_models is not None:
-            model = certain_model(head, table.model_header)
-            if not model and not has_no_model(head, table.model_header):
-                why = unknown_model_reason(head, table.model_header)
-                return f"the model can't be determined: {why}"
-            if model and self.served_models is not None and model not in self.served_models:
-                return "the policy does not serve this model"
-        return ""
+    def _check_models(
+        self, sources: Sources, header: bytes | None, listed: ServedModels | None, head: RequestHead
+    ) -> Objection | None:
+        found = sources.resolve(head, header)
+        names, problem = found.models, found.model_problem
+        if listed is not None and listed.only is not None:
+            # The signed name may be out of date, so a request for a halted name is denied as well.
+            if any(_is_covered(self.models, name, sources.spelling) for name in names):
+                return _HALTED
+            names, problem = (listed.only,), ""
+        elif listed is None and sources.only_listed:
+            problem = NOT_LISTED
+        if problem:
+            return _unknown(
+                "model", problem, Reason.HALT_SCOPED if self.models else Reason.POLICY_DENY
+            )
+        if not names:
+            is_harmless = sources.reads_model and head.method in EXEMPT_METHODS
+            if self.models and not is_harmless:
+                return _unknown("model", no_place(header), Reason.HALT_SCOPED)
+            return None
+        return _check_names(self.models, self.served_models, listed, sources.spelling, names)
+
+    def _check_tools(self, found: Invocation) -> Objection | None:
+        if found.call_problem:
+            reason = Reason.HALT_SCOPED if self.tools else Reason.POLICY_DENY
+            return _unknown("tool", found.call_problem, reason)
+        if any(tool.lower() in self.tools for tool in found.tools):
+            return _HALTED
+        if self.served_tools is not None and not self.served_tools.issuperset(found.tools):
+            return Objection(Reason.POLICY_DENY, "the policy does not serve this tool")
+        return None
+
+    def _check_tenant(self, tenant: bytes | None) -> Objection | None:
+        if self.tenants and (tenant is None or tenant in self.tenants):
+            return _HALTED
+        is_served = self.served_tenants is None or tenant in self.served_tenants
+        return None if is_served else Objection(Reason.POLICY_DENY)
 
 
 NO_HALTS_OR_LIMITS = PartialHalts()
@@ -122,7 +172,7 @@ def halt_reason(scope: Scope, service: str, instance: str) -> Reason | None:
             meant = scope.value in ("", service) or not service
         case "instance":
             meant = scope.value in ("", instance) or not instance
-        case "route" | "model" | "tenant":
+        case "route" | "model" | "tool" | "tenant":
             meant = not scope.value
         case _:  # pragma: no cover
             assert_never(scope.kind)
@@ -149,6 +199,8 @@ def compile_halts(
         tenants=frozenset(scope.value.encode() for scope in scopes if scope.kind == "tenant"),
         served_tenants=_intersect(_to_names(tenants), _budget(policy, "tenants")),
         served_models=_budget(policy, "models"),
+        tools=frozenset(scope.value.encode().lower() for scope in scopes if scope.kind == "tool"),
+        served_tools=_budget(policy, "tools"),
     )
     if halts == NO_HALTS_OR_LIMITS:
         return None
@@ -159,26 +211,50 @@ def check_route_table(epoch: Epoch, policy: Policy, table: RouteTable) -> Reason
     """Return why the route table does not fit the epoch and its policy, or None.
 
     If they are limited to some tenants or models, the table must name the headers that contain the
-    tenant and the model. The policy can also read the model from the body.
+    tenant and the model. The policy can also read the model from its own sources.
     """
     tenants = epoch.predicate.scope.tenants or _budget(policy, "tenants") is not None
     if tenants and table.tenant_header is None:
         return Reason.PROFILE_UNSUPPORTED
-    read = table.model_header is not None or policy.model_max_bytes
+    read = table.model_header is not None or policy.sources.reads_model
     if _budget(policy, "models") is not None and not read:
         return Reason.PROFILE_UNSUPPORTED
     return None
 
 
-def _check_name(
-    value: bytes | None, halted: frozenset[bytes], served: frozenset[bytes] | None
-) -> Reason | None:
-    if halted and (value is None or value in halted):
-        return Reason.HALT_SCOPED
-    return Reason.POLICY_DENY if served is not None and value not in served else None
+@lru_cache(maxsize=128)
+def _check_names(
+    halted: frozenset[bytes], served: frozenset[bytes] | None, listed: ServedModels | None,
+    spelling: Spelling, names: tuple[bytes, ...],
+) -> Objection | None:  # fmt: skip
+    """Return why a request that names exactly these models is denied, or None."""
+    runs = {name: listed.run_for(name, spelling) if listed else () for name in names}
+    running = {model for models in runs.values() for model in models}
+    others = [name for name, models in runs.items() if not models]
+    if any(_is_covered(halted, name, spelling) for name in others):
+        return _HALTED
+    if halted and listed is not None:
+        if running & listed.stopped_by(halted, spelling):
+            return _HALTED
+        if others:
+            return _unknown("model", OUTSIDE_LIST, Reason.HALT_SCOPED)
+    if served is None:
+        return None
+    are_others_served = {*map(spelling.normal, others)} <= {*map(spelling.normal, served)}
+    if are_others_served and (listed is None or running <= listed.named_by(served, spelling)):
+        return None
+    return Objection(Reason.POLICY_DENY, "the policy does not serve this model")
 
 
-def _budget(policy: Policy, kind: Literal["models", "tenants"]) -> frozenset[bytes] | None:
+def _is_covered(halted: frozenset[bytes], name: bytes, spelling: Spelling) -> bool:
+    return any(model_names.covers(one, name, spelling) for one in halted)
+
+
+def _unknown(kind: str, problem: str, reason: Reason) -> Objection:
+    return Objection(reason, f"the {kind} can't be determined: {problem}")
+
+
+def _budget(policy: Policy, kind: Literal["models", "tenants", "tools"]) -> frozenset[bytes] | None:
     names = getattr(policy.budgets, kind, UNSET)
     return _to_names(names) if isinstance(names, tuple) else None
 
@@ -194,7 +270,3 @@ def _intersect(
     if one is None or two is None:
         return two if one is None else one
     return one & two
-
-
-def _value(head: RequestHead, name: bytes | None) -> bytes | None:
-    return None if name is None else single_value(head.headers, name)

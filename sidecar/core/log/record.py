@@ -37,7 +37,11 @@ PATH_MAX_BYTES = 512  # longer paths are truncated in the record; the request is
 FIRST_PREV = "0" * 64
 AUTHZ_ANNOTATION = "ext-authz"  # marks a decision that another proxy asked for, and says how
 MIRROR_ANNOTATION = "mirror"  # the request was a copy, so the decision affected no client
-MODEL_ANNOTATION = "requested-model"  # the model that the request asked for, if the gate knows it
+MODEL_ANNOTATION = "requested-model"  # the models that the request asked for, joined by commas
+SERVED_MODEL_ANNOTATION = "served-model"  # their names in the route table, if these are others
+TOOL_ANNOTATION = "requested-tool"  # the tools that the request calls, joined by commas
+RPC_METHOD_ANNOTATION = "rpc-method"  # its JSON-RPC methods, joined by commas
+RUNS_ANNOTATION = "runs"  # `runs` of the rule that has permitted the request
 WEBSOCKET_ANNOTATION = "websocket-handshake"  # the request asked the sidecar for a WebSocket
 TEST_ANNOTATION = "test-request"  # the client says that the request is a test, and of which tool
 # What went wrong with a request, besides the reason code: see `core/decision/problem_records.py`.

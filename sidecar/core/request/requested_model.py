@@ -1,21 +1,26 @@
-"""The model that a request asks for, as the record of its decision names it.
+"""The models and tools that a request asks for, as the record of its decision names them.
 
-* The model comes from the body if the policy reads it there, from the header that the route table
-  names, or from a path below `/v1/models/` or `/v2/models/` (KServe, Triton, TensorFlow Serving).
-* If two of these places name different models, none is recorded.
-* The name is what the client says. The digests of the models that run are in `runtime` records.
+* The names are what the client says, and what the signed route table calls them. The digests of the
+  models that run are in `runtime` records.
+* If a policy lists no sources, a path below `/v1/models/` or `/v2/models/` also gives the recorded
+  name, as in the Open Inference Protocol. If two places name different models, none is recorded.
+* Nothing else of a body is recorded, so the arguments of a tool never are.
 """
 
 import re
+from collections.abc import Iterable
 from functools import lru_cache
 
 from sidecar import escape
-from sidecar.core.request.head import RequestHead, has_model_conflict, model_of
+from sidecar.core.request.head import RequestHead
+from sidecar.core.request.invocation import Invocation
+from sidecar.core.request.sources import TWO_MODELS, Sources
 
 MODEL_PATHS = (b"/v1/models/", b"/v2/models/")
 NAME_MAX = 128  # characters; a longer name is cut, and ends with three dots
+NAMES_MAX = 16  # in one annotation; three dots stand for more
 
-# What follows the name in the paths of these servers. A name can itself contain slashes and colons.
+# What follows the name in such paths. A name can itself contain slashes and colons.
 _IN_PATH = re.compile(
     rb"/v[12]/models/(.+?)(?:/(?:versions|labels)/[^/:]+)?"
     rb"(?::(?:predict|explain|classify|regress)"
@@ -23,22 +28,32 @@ _IN_PATH = re.compile(
 )
 
 
-def find(head: RequestHead, header: bytes | None, *, reads_path: bool) -> str:
-    """Return the model of a request as it is recorded, or an empty string if it is not certain.
+def find(
+    sources: Sources, head: RequestHead, found: Invocation, *, reads_path: bool
+) -> tuple[bytes, ...]:
+    """Return the models to record for a request.
 
     Args:
+        sources: Where the policy finds models.
         head: The request head.
-        header: Header that names the model according to the signed route table, or None.
+        found: What `sources` says about the request.
         reads_path: False if no part of the path may be recorded.
     """
-    model = model_of(head, header)
-    if reads_path and head.path.startswith(MODEL_PATHS):
-        in_path = _IN_PATH.fullmatch(head.path)
-        if in_path is not None:
-            if model not in (b"", in_path[1]) or has_model_conflict(head, header):
-                return ""
-            model = in_path[1]
-    return recorded_name(model[: NAME_MAX + 1]) if model else ""
+    if not reads_path:
+        return () if found.is_in_path else found.models
+    if sources.lists_sources or not head.path.startswith(MODEL_PATHS):
+        return found.models
+    in_path = _IN_PATH.fullmatch(head.path)
+    if in_path is None:
+        return found.models
+    agrees = found.models in ((), (in_path[1],)) and found.model_problem != TWO_MODELS
+    return (in_path[1],) if agrees else ()
+
+
+def recorded_names(names: Iterable[bytes]) -> str:
+    """Return names as the value of an annotation."""
+    texts = [recorded_name(name[: NAME_MAX + 1]) for name in names]
+    return ",".join(texts if len(texts) <= NAMES_MAX else [*texts[:NAMES_MAX], "..."])
 
 
 @lru_cache(maxsize=256)

@@ -11,9 +11,11 @@ Rules:
 * Reading `x-tier` is an error, and therefore a denial, if the request also or only has a header
   such as `x_tier`: many services treat the two names as equal, so it is unclear which value they
   use.
-* `request.model`, `request.tenant` and `request.agent` come from the headers that the signed route
-  table declares. They are empty unless exactly one header line gives the value
-  (`head.single_value`). The model may also come from the body (`head.model_of`).
+* `request.tenant` and `request.agent` come from the headers that the signed route table declares.
+  They are empty unless exactly one header line gives the value (`head.single_value`).
+* `request.model`, `request.tool` and `request.rpcMethod` come from the sources of the policy. An
+  expression that reads one of them denies the request if the value is unknown or there are several,
+  so that no deny rule misses it. Only in a policy that lists no sources is an unknown model empty.
 * Ages are measured with the wall clock and are never negative. `lease.remaining` is the time until
   the earlier of the two deadlines of the lease.
 
@@ -27,8 +29,10 @@ from types import MappingProxyType
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease.lease import Lease
 from sidecar.core.objects.epoch import Epoch
-from sidecar.core.request.head import WEBSOCKET_MODELS, Header, RequestHead, model_of, single_value
+from sidecar.core.request.head import Header, RequestHead, single_value
 from sidecar.core.request.host import Host
+from sidecar.core.request.invocation import WEBSOCKET_MODELS, Invocation
+from sidecar.core.request.sources import NO_NAME, NOT_LISTED, Sources
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import ReceivedLines, loose_name
 from sidecar.core.rules.routes import RouteTable
@@ -52,6 +56,7 @@ class Workload:
 
 
 UNKNOWN_WORKLOAD = Workload()
+_NO_SOURCES = Sources()
 
 
 class EvaluationContext:
@@ -65,6 +70,11 @@ class EvaluationContext:
         workload: Service, region and instance of this sidecar.
         now: The clocks at the time of the decision.
         parent: ID of the parent decision; empty if there is none.
+
+    Attributes:
+        sources: Where the policy under evaluation finds models and tools.
+        unknown_name: A message for the client, once an expression has read an unknown model,
+            method or tool.
     """
 
     __slots__ = (
@@ -77,6 +87,8 @@ class EvaluationContext:
         "now",
         "parent",
         "routes",
+        "sources",
+        "unknown_name",
         "workload",
     )  # fmt: skip
 
@@ -98,6 +110,8 @@ class EvaluationContext:
         self.epoch = epoch
         self.workload = workload
         self.now = now
+        self.sources = _NO_SOURCES
+        self.unknown_name = ""
         self._headers: Mapping[str, str] | None = None
         self._lines: ReceivedLines | None = None
         self._variables: dict[str, object] = {}
@@ -224,10 +238,48 @@ def _host(context: EvaluationContext) -> str:
     )
 
 
+def _invocation(context: EvaluationContext) -> Invocation:
+    return context.sources.resolve(context.head, context.routes.model_header)
+
+
 def _model(context: EvaluationContext) -> str:
-    if context.head.is_websocket:
-        raise EvaluationError(WEBSOCKET_MODELS)
-    return decode(model_of(context.head, context.routes.model_header))
+    sources, found = context.sources, _invocation(context)
+    if not sources.lists_sources:
+        if context.head.is_websocket:
+            raise EvaluationError(WEBSOCKET_MODELS)
+        return decode(found.models[0]) if found.models else ""
+    route = context.routes.match(context.head.path)
+    served = None if route is None else route.models
+    if served is not None and served.only is not None:
+        return decode(sources.spelling.normal(served.only))
+    if found.model_problem == NO_NAME and not context.head.has_body:
+        return ""
+    problem = found.model_problem or (NOT_LISTED if sources.only_listed and not served else "")
+    # An alias stands for its model, so that a deny rule can't be passed with it.
+    listed = [served.run_for(name, sources.spelling) if served else () for name in found.models]
+    names = [run[0] if run else name for name, run in zip(found.models, listed, strict=True)]
+    return _only_name(context, "model", tuple({*map(sources.spelling.normal, names)}), problem)
+
+
+def _tool(context: EvaluationContext) -> str:
+    found = _invocation(context)
+    names = tuple({call.tool for call in found.calls})
+    return _only_name(context, "tool", names, found.call_problem)
+
+
+def _rpc_method(context: EvaluationContext) -> str:
+    found = _invocation(context)
+    return _only_name(context, "method", found.methods, found.call_problem)
+
+
+def _only_name(
+    context: EvaluationContext, kind: str, names: tuple[bytes, ...], problem: str
+) -> str:
+    if problem or len(names) > 1:
+        why = problem or f"the request has several, and the policy reads one {kind}"
+        context.unknown_name = f"the {kind} can't be determined: {why}"
+        raise EvaluationError(context.unknown_name)
+    return decode(names[0]) if names else ""
 
 
 def _declared_attribute(context: EvaluationContext, name: bytes | None) -> str:
@@ -263,6 +315,8 @@ GETTERS: Mapping[str, Getter] = MappingProxyType({
     "request.host": _host,
     "request.headers": lambda context: context.headers,
     "request.model": _model,
+    "request.tool": _tool,
+    "request.rpcMethod": _rpc_method,
     "request.tenant": lambda context: _declared_attribute(context, context.routes.tenant_header),
     "request.agent": lambda context: _declared_attribute(context, context.routes.agent_header),
     "request.parent": lambda context: context.parent,

@@ -30,8 +30,11 @@ from msgspec import UNSET, UnsetType
 
 from sidecar.core import canonical
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request import source_body
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import ParentRequirement
+from sidecar.core.request.source_body import ModelBody, ToolsBody
+from sidecar.core.request.sources import Sources
 from sidecar.core.rules import audit_policy, clause_check, clauses, path_patterns
 from sidecar.core.rules.clauses import Clause, Getters
 from sidecar.core.rules.evaluation_context import (
@@ -54,7 +57,6 @@ from sidecar.core.rules.policy_body import (
     FieldValue,
     HeaderEquals,
     Method,
-    ModelBody,
     ParentBody,
     PolicyBody,
     RolloutBody,
@@ -113,8 +115,7 @@ class Policy:
     """A compiled policy.
 
     Attributes:
-        model_max_bytes: How much of a request body is buffered until its model is known; 0 if the
-            model is not read from the body.
+        sources: Where a request names its models and tools.
         name: Name for people; in a rollout, that of the selected variant.
         sha256: Digest of the bundle, hex; empty for `DENY_ALL`, which is not signed.
         raw: The bundle; empty for `DENY_ALL`.
@@ -140,7 +141,6 @@ class Policy:
         "budgets",
         "has_expressions",
         "has_only_rules",
-        "model_max_bytes",
         "name",
         "observes",
         "parent",
@@ -148,6 +148,7 @@ class Policy:
         "rollout_variant",
         "rules",
         "sha256",
+        "sources",
         "withheld",
         "workload",
     )  # fmt: skip
@@ -169,7 +170,7 @@ class Policy:
         self.parent = _parent_requirement(body.parent)
         self.budgets = body.budgets if isinstance(body.budgets, BudgetsBody) else None
         self.audit_policy = audit_policy.compile_policy(body.audit)
-        self.model_max_bytes = body.model.max_bytes if isinstance(body.model, ModelBody) else 0
+        self.sources = Sources(body.model, body.tools)
         self.observes = body.mode == "observe"
         all_getters = clauses.variable_getters(body.variables, getters)
         validations = clauses.compile_validations(body.validations, all_getters)
@@ -215,10 +216,12 @@ class Policy:
         An error denies the request and is not raised.
         """
         verdict = PolicyVerdict()
+        context.sources = self.sources
         try:
             verdict.reason = self._decide(context, verdict)
         except EvaluationError:
-            verdict.reason = Reason.POLICY_INVALID
+            verdict.message = context.unknown_name
+            verdict.reason = Reason.POLICY_DENY if verdict.message else Reason.POLICY_INVALID
         except Exception:  # noqa: BLE001 (a defect must neither open the gate nor end the process)
             verdict.reason = Reason.INTERNAL_ERROR
         if verdict.rule is not None and self._annotations:
@@ -321,6 +324,14 @@ def _check(body: PolicyBody) -> list[str]:
             wrong = path_patterns.problem(path)
             if wrong:
                 problems.append(f"{where}: path {path!r} {wrong}")
+        if rule.action == "deny" and (rule.runs or rule.stream_timeout_ms):
+            problems.append(f"{where}: runs and a stream timeout are only for permit rules")
+    if isinstance(body.model, ModelBody):
+        problems += [f"model: {problem}" for problem in source_body.problems(body.model)]
+    if body.budgets and body.budgets.tools and not isinstance(body.tools, ToolsBody):
+        problems.append("budgets.tools: needs a policy that reads tools")
+    if body.budgets and body.budgets.models and body.model == "none":
+        problems.append("budgets.models: has no effect, because the service runs no model")
     if isinstance(body.audit, audit_policy.AuditPolicyBody):
         problems += [f"audit.{key}: {why}" for key, why in audit_policy.problems(body.audit)]
     return problems + clause_check.problems(body)

@@ -14,13 +14,13 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from sidecar.core.canonical import FieldName, Name, Strict
+from sidecar.core.request.source_body import ModelDeclaration, ToolsDeclaration
 from sidecar.core.rules import audit_policy
 
 TYPE = "urn:epochgate:policy:v1"
 DRAIN_MAX_MS = 300_000
 TEXT_MAX = 4096  # characters of an expression
 PERCENT_MAX = 100
-BODY_MAX_BYTES = 1024 * 1024  # upper limit for ModelBody.max_bytes
 DURATION_MAX_MS = 86_400_000
 
 Method = Annotated[str, msgspec.Meta(pattern=r"\A[A-Z]{3,16}\Z")]
@@ -28,6 +28,7 @@ FieldValue = Annotated[str, msgspec.Meta(pattern=r"\A[\x21-\x7e](?:[\x20-\x7e]*[
 Identifier = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z_][A-Za-z0-9_]{0,62}\Z")]
 Message = Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
 DurationMs = Annotated[int, msgspec.Meta(ge=1, le=DURATION_MAX_MS)]
+Runs = Literal["nothing", "stored-output"]
 
 
 class HeaderEquals(Strict, frozen=True):
@@ -90,7 +91,11 @@ class AnnotationBody(Strict, frozen=True):
 class RuleBody(Strict, frozen=True):
     """One rule as it is signed.
 
-    `in_flight` says what happens to running exchanges when the lease ends.
+    Attributes:
+        in_flight: What happens to running exchanges when the lease ends.
+        runs: "nothing" if the requests of this permit rule run no model and no tool;
+            "stored-output" if they run none, but deliver what a model has produced before.
+        stream_timeout_ms: Replaces `timeouts.stream` for the responses to these requests.
     """
 
     name: Name
@@ -100,6 +105,8 @@ class RuleBody(Strict, frozen=True):
     headers: tuple[HeaderEquals, ...]
     in_flight: Literal["cut"] | DrainBody
     conditions: tuple[ConditionBody, ...] | UnsetType = UNSET
+    runs: Runs | UnsetType = UNSET
+    stream_timeout_ms: DurationMs | UnsetType = UNSET
     validations: tuple[ValidationBody, ...] | UnsetType = UNSET
 
 
@@ -113,6 +120,7 @@ class BudgetsBody(Strict, frozen=True):
         models: The only models that are served.
         regions: The only regions in which requests are served.
         tenants: The only tenants that are served.
+        tools: The only tools that may be called.
     """
 
     max_age_ms: DurationMs | UnsetType = UNSET
@@ -121,15 +129,7 @@ class BudgetsBody(Strict, frozen=True):
     models: Annotated[tuple[FieldValue, ...], msgspec.Meta(min_length=1)] | UnsetType = UNSET
     regions: Annotated[tuple[Name, ...], msgspec.Meta(min_length=1)] | UnsetType = UNSET
     tenants: Annotated[tuple[FieldValue, ...], msgspec.Meta(min_length=1)] | UnsetType = UNSET
-
-
-class ModelBody(Strict, frozen=True):
-    """Read the model from the JSON body of a request.
-
-    `max_bytes` limits how much of it is buffered.
-    """
-
-    max_bytes: Annotated[int, msgspec.Meta(ge=1, le=BODY_MAX_BYTES)]
+    tools: Annotated[tuple[FieldValue, ...], msgspec.Meta(min_length=1)] | UnsetType = UNSET
 
 
 class ParentBody(Strict, frozen=True):
@@ -161,9 +161,10 @@ class PolicyBody(Strict, frozen=True):
         audit: What audit records contain, and how durable they are.
         budgets: More restrictive limits.
         mode: If "observe", requests that the policy denies are forwarded, counted and recorded.
-        model: Read the model of a request from its body, not only from a header.
+        model: Where a request names its models, or "none" if the service runs none.
         parent: Requirement for the parent decision of a request.
         rollout: Use this policy for a part of the pods only.
+        tools: Where a request names its tool, or "none" if the service runs none.
         validations: Expressions that must be true for every request that a rule permits.
         variables: Variables in order.
     """
@@ -175,8 +176,9 @@ class PolicyBody(Strict, frozen=True):
     audit: audit_policy.AuditPolicyBody | UnsetType = UNSET
     budgets: BudgetsBody | UnsetType = UNSET
     mode: Literal["observe"] | UnsetType = UNSET
-    model: ModelBody | UnsetType = UNSET
+    model: ModelDeclaration = UNSET
     parent: ParentBody | UnsetType = UNSET
     rollout: RolloutBody | UnsetType = UNSET
+    tools: ToolsDeclaration = UNSET
     validations: tuple[ValidationBody, ...] | UnsetType = UNSET
     variables: tuple[VariableBody, ...] | UnsetType = UNSET

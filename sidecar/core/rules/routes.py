@@ -14,6 +14,7 @@ Rules:
 * The first route with a matching pattern wins. A request that no route matches is denied.
 * The table also declares which headers name the model, the tenant and the agent of a request.
   Halts, epochs and policies use only these headers.
+* A route can list the models that it serves, or name the one model that its upstream always runs.
 """
 
 import ipaddress
@@ -27,7 +28,9 @@ from sidecar.core import canonical
 from sidecar.core.canonical import FieldName, Name, Strict
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import path_patterns as paths
+from sidecar.core.rules import served_models
 from sidecar.core.rules.path_patterns import PathIndex
+from sidecar.core.rules.served_models import ServedModelBody, ServedModels
 
 TYPE = "urn:epochgate:routes:v1"
 MAX_BYTES = 1024 * 1024
@@ -53,11 +56,16 @@ class UpstreamBody(Strict, frozen=True):
 
 
 class RouteBody(Strict, frozen=True):
-    """Path patterns that lead to one upstream."""
+    """Path patterns that lead to one upstream.
+
+    `models` lists what it serves there. `only_model` runs whatever a request says.
+    """
 
     name: Name
     paths: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
     upstream: Name
+    models: Annotated[tuple[ServedModelBody, ...], msgspec.Meta(min_length=1)] | UnsetType = UNSET
+    only_model: ServedModelBody | UnsetType = UNSET
 
 
 class ExemptBody(Strict, frozen=True):
@@ -113,6 +121,7 @@ class Route:
 
     name: str
     upstream: UpstreamAddress
+    models: ServedModels | None = None
 
 
 class RouteTable:
@@ -141,13 +150,20 @@ class RouteTable:
             name: UpstreamAddress(name, address.host, address.port)
             for name, address in body.upstreams.items()
         }
-        self._routes = tuple(Route(item.name, upstreams[item.upstream]) for item in body.routes)
+        self._routes = tuple(
+            Route(item.name, upstreams[item.upstream], models_of(item)) for item in body.routes
+        )
         self._paths = PathIndex([[path.encode() for path in item.paths] for item in body.routes])
         self.exempt = {item.target.encode(): upstreams[item.upstream] for item in body.exempt}
         attributes = AttributesBody() if body.attributes is UNSET else body.attributes
         self.agent_header = None if attributes.agent is UNSET else attributes.agent.encode()
         self.model_header = None if attributes.model is UNSET else attributes.model.encode()
         self.tenant_header = None if attributes.tenant is UNSET else attributes.tenant.encode()
+
+    @property
+    def routes(self) -> tuple[Route, ...]:
+        """The routes in order."""
+        return self._routes
 
     @property
     def route_names(self) -> tuple[str, ...]:
@@ -158,6 +174,22 @@ class RouteTable:
         """Return the first route whose pattern matches, or None if the request is denied."""
         matches = self._paths.candidates(path)
         return self._routes[matches[0]] if matches else None
+
+
+def models_of(route: RouteBody) -> ServedModels | None:
+    """Return the models of a route, or None if it does not name them."""
+    if route.only_model is not UNSET:
+        return ServedModels([route.only_model], is_only=True)
+    return None if route.models is UNSET else ServedModels(route.models)
+
+
+def model_problems(route: RouteBody) -> list[str]:
+    """Return the problems of the models of a route."""
+    if route.only_model is UNSET:
+        return served_models.problems(route.models or ())
+    if route.models is not UNSET:
+        return ["cannot have both a list of models and an only model"]
+    return served_models.problems([route.only_model])
 
 
 def parse(raw: bytes) -> RouteTable:
@@ -191,6 +223,7 @@ def check(body: RouteTableBody) -> list[str]:
         names.add(route.name)
         if route.upstream not in body.upstreams:
             problems.append(f"{label}: no upstream named {route.upstream!r}")
+        problems += [f"{label}: {problem}" for problem in model_problems(route)]
         problems += [
             f"{label}: path {path!r} {wrong}"
             for path in route.paths

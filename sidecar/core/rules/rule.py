@@ -4,7 +4,7 @@ from sidecar.core.request.head import WEBSOCKET_LINE
 from sidecar.core.rules import clauses
 from sidecar.core.rules.clauses import Clause, Getters
 from sidecar.core.rules.header_condition import HeaderCondition, ReceivedLines
-from sidecar.core.rules.policy_body import DrainBody, RuleBody
+from sidecar.core.rules.policy_body import DrainBody, RuleBody, Runs
 
 
 class Rule:
@@ -17,11 +17,13 @@ class Rule:
         validations: Expressions that must be true for a request that the rule permits; those of the
             policy come first.
         skips_websocket: Whether the rule permits, but not WebSocket handshakes.
+        runs: What its requests do instead of running a model or a tool; None if they may run one.
+        stream_ms: Its own limit for a pause within a response; 0 if the configuration sets it.
     """
 
     __slots__ = (
-        "conditions", "drain_ms", "headers", "methods", "name", "permits", "skips_websocket",
-        "validations",
+        "conditions", "drain_ms", "headers", "methods", "name", "permits", "runs",
+        "skips_websocket", "stream_ms", "validations",
     )  # fmt: skip
 
     def __init__(
@@ -31,6 +33,8 @@ class Rule:
         self.permits = body.action == "permit"
         self.skips_websocket = self.permits and not names_websocket(body)
         self.drain_ms = body.in_flight.drain_ms if isinstance(body.in_flight, DrainBody) else 0
+        self.runs: Runs | None = body.runs or None
+        self.stream_ms = body.stream_timeout_ms or 0
         self.methods = frozenset(method.encode() for method in body.methods)
         self.headers = tuple(
             HeaderCondition(header.name, header.value, permits=self.permits)

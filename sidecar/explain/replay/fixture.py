@@ -4,6 +4,7 @@ The result of a test case does not depend on the time of the test run: without `
 the beginning of 2026. The lease has no valid signature and is never written or sent.
 """
 
+import json
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -104,8 +105,9 @@ class Fixture:
     def head_under(self, policy: Policy) -> RequestHead:
         """Return the head, with the model from the body if the policy reads it."""
         head = self.head
-        if policy.model_max_bytes and self.body_model is not None:
-            head.model = self.body_model.encode()
+        if policy.sources.max_bytes and self.body_model is not None:
+            fields = (("model", json.dumps(self.body_model).encode()),) if self.body_model else ()
+            head.invocation = policy.sources.combine(head, (fields,), is_form=False)
         return head
 
     @property

@@ -9,8 +9,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import NoReturn, Self
 
-from sidecar.core.request.head import WEBSOCKET_MODELS, Header, RequestHead, single_value
+from sidecar.core.request.head import Header, RequestHead, single_value
 from sidecar.core.request.host import Host
+from sidecar.core.request.invocation import WEBSOCKET_MODELS
 from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import loose_name
 from sidecar.core.rules.policy import Policy
@@ -156,7 +157,7 @@ class PartialRequest(ABC):
         """Return the model from its header, assuming that the body names no other model."""
         model = self.attribute("model")
         has_body = self.method().encode() not in BODILESS
-        if not model and self._policy.model_max_bytes and has_body:
+        if not model and self._policy.sources.max_bytes and has_body:
             self.raise_unrecorded("the model that the body names")
         return model
 

@@ -270,4 +270,4 @@ def _may_hide_cause(record: DecisionRecord, candidate: Candidate) -> bool:
         return False
     signed = candidate.policy
     reads_lines = candidate.reads_headers and signed.audit_policy.headers
-    return bool(reads_lines or (signed.model_max_bytes and record.rule is None))
+    return bool(reads_lines or (signed.sources.max_bytes and record.rule is None))

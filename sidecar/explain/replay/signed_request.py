@@ -4,6 +4,8 @@ That policy wrote the record, so the record says more than it says to a new poli
 parent decision if the policy accepted one, and the model if the gate knew it.
 """
 
+import json
+
 from msgspec import UNSET
 
 from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord
@@ -43,8 +45,9 @@ class SignedRequest(RecordedRequest):
     def head(self) -> RequestHead:
         """Return the head of the request, with the model from its body."""
         head = super().head()
-        if self._model and self._policy.model_max_bytes:
-            head.model = self._model.encode()
+        if self._model and self._policy.sources.max_bytes:
+            fields = (("model", json.dumps(self._model).encode()),)
+            head.invocation = self._policy.sources.combine(head, (fields,), is_form=False)
         return head
 
     def model(self) -> str:

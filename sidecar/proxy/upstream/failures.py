@@ -63,12 +63,18 @@ def timed_out(
     timeouts: Timeouts,
     *,
     is_total: bool,
+    rule_ms: int = 0,
 ) -> Problem:
-    """Return the problem of an upstream that took too long; `is_total`: for `timeouts.total`."""
+    """Return the problem of an upstream that took too long.
+
+    `is_total` stands for `timeouts.total`, and `rule_ms` is the `streamTimeout` of the rule.
+    """
     if is_total:
         detail = f"the response was not complete within timeouts.total ({timeouts.total_ms} ms)"
     elif response is None:
         detail = f"the response did not begin within timeouts.response ({timeouts.response_ms} ms)"
+    elif rule_ms:
+        detail = f"the response paused for longer than streamTimeout of its rule ({rule_ms} ms)"
     else:
         detail = f"the response paused for longer than timeouts.stream ({timeouts.stream_ms} ms)"
     is_harmless = request.method in RESENDABLE_METHODS and not request.has_body

@@ -11,8 +11,9 @@ from sidecar.cli.manifests import loader, manifest
 from sidecar.cli.manifests import policy as kind
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core import canonical
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import audit_policy, policy, policy_body
-from sidecar.core.rules.policy_body import BudgetsBody, ModelBody, ParentBody, PolicyBody
+from sidecar.core.rules.policy_body import BudgetsBody, ParentBody, PolicyBody
 
 HEAD = """\
 apiVersion: epochgate.io/v1alpha1

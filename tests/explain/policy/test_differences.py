@@ -5,6 +5,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import audit_policy
 from sidecar.core.rules.policy_body import (
     TYPE,
@@ -12,7 +13,6 @@ from sidecar.core.rules.policy_body import (
     DrainBody,
     ExpressionBody,
     HeaderEquals,
-    ModelBody,
     ParentBody,
     PolicyBody,
     RolloutBody,

@@ -7,10 +7,11 @@ import pytest
 from sidecar.cli.manifests import case, manifest
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
 from sidecar.core.rules.evaluation_context import GETTERS, EvaluationContext
 from sidecar.core.rules.policy import DENY_ALL, TYPE, Policy
-from sidecar.core.rules.policy_body import ModelBody, PolicyBody
+from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import NO_ROUTES, RouteTable
 from sidecar.explain.replay.fixture import Fixture
 

@@ -12,7 +12,7 @@ from websockets.exceptions import ConnectionClosedError, InvalidStatus
 
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
-from sidecar.core.rules.policy_body import ModelBody
+from sidecar.core.request.source_body import ModelBody
 from tests.proxy.websocket.tunnels import (
     ACCEPT,
     CLOSE,

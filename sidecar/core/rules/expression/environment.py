@@ -18,6 +18,8 @@ DECLARED: Mapping[str, Type] = MappingProxyType(
         "request.host": STRING,
         "request.headers": map_of(STRING, STRING),
         "request.model": STRING,
+        "request.tool": STRING,
+        "request.rpcMethod": STRING,
         "request.tenant": STRING,
         "request.agent": STRING,
         "request.parent": STRING,

@@ -1,0 +1,121 @@
+"""The signed fields with which a policy says where a request names its models and tools."""
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from sidecar.core.canonical import FieldName, Strict
+
+BODY_MAX_BYTES = 1024 * 1024  # upper limit for `max_bytes`
+SOURCES_MAX = 64
+AFFIXES_MAX = 8
+SOURCE_KINDS = ("body", "query", "path", "header")
+
+BodyKey = Annotated[
+    str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}(?:\.[A-Za-z0-9_-]{1,64}){0,3}\Z")
+]
+QueryKey = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}\Z")]
+PathTemplate = Annotated[
+    str,
+    msgspec.Meta(
+        pattern=r"\A/[A-Za-z0-9._~:/-]{0,128}\{model\}"
+        r"(?:[:/](?:[A-Za-z0-9._~-]{1,64}|\*)){0,8}(?:/\*\*)?\Z"
+    ),
+]
+Affix = Annotated[str, msgspec.Meta(pattern=r"\A[\x21-\x7e]{1,128}\Z")]
+Separator = Annotated[str, msgspec.Meta(pattern=r"\A[\x21-\x7e]\Z")]
+MaxBytes = Annotated[int, msgspec.Meta(ge=1, le=BODY_MAX_BYTES)]
+_Affixes = Annotated[tuple[Affix, ...], msgspec.Meta(min_length=1, max_length=AFFIXES_MAX)]
+
+
+class SourceBody(Strict, frozen=True):
+    """One place in which the service looks for a model. Exactly one kind of place is given.
+
+    Attributes:
+        body: A key of a JSON object, with dots between nested keys, or a field of a form.
+        header: A header.
+        path: A path in which `{model}` stands for the name.
+        query: A parameter of the query.
+        means: "further" if the place names more models that may run, and "unknown" if a value
+            there leaves the model open. Otherwise the place names the model.
+    """
+
+    body: BodyKey | UnsetType = UNSET
+    header: FieldName | UnsetType = UNSET
+    means: Literal["further", "unknown"] | UnsetType = UNSET
+    path: PathTemplate | UnsetType = UNSET
+    query: QueryKey | UnsetType = UNSET
+
+
+class SpellingBody(Strict, frozen=True):
+    """What the service ignores in a name. Each prefix and suffix is removed once, in this order."""
+
+    ignore_case: Literal[True] | UnsetType = UNSET
+    prefixes: _Affixes | UnsetType = UNSET
+    suffixes: _Affixes | UnsetType = UNSET
+
+
+class ModelBody(Strict, frozen=True):
+    """Where a request names its models.
+
+    Attributes:
+        max_bytes: How much of a body is buffered in memory.
+        any_content_type: Whether the service reads a body as JSON whatever its Content-Type says.
+        only_listed: Whether the service may run its model under any name, so that names count only
+            on a route that lists its models.
+        separator: The service splits a name at this character, and runs each part.
+        sources: The places. Without them, only the key `model` of an uncompressed JSON body is
+            read, and the other optional fields are not allowed.
+        spelling: What the service ignores in a name.
+    """
+
+    max_bytes: MaxBytes
+    any_content_type: Literal[True] | UnsetType = UNSET
+    only_listed: Literal[True] | UnsetType = UNSET
+    separator: Separator | UnsetType = UNSET
+    sources: (
+        Annotated[tuple[SourceBody, ...], msgspec.Meta(min_length=1, max_length=SOURCES_MAX)]
+        | UnsetType
+    ) = UNSET
+    spelling: SpellingBody | UnsetType = UNSET
+
+
+class ToolsBody(Strict, frozen=True):
+    """Read method and tool from JSON-RPC bodies; `max_bytes` of a body are buffered in memory."""
+
+    max_bytes: MaxBytes
+
+
+# "none" says that the service runs no model, or no tool.
+ModelDeclaration = ModelBody | Literal["none"] | UnsetType
+ToolsDeclaration = ToolsBody | Literal["none"] | UnsetType
+
+
+def problems(model: ModelBody) -> list[str]:
+    """Return all problems of a declaration, one line each, for the author of the policy."""
+    if model.sources is UNSET:
+        is_plain = model == ModelBody(max_bytes=model.max_bytes)
+        return [] if is_plain else ["needs sources for its other keys, such as [{body: model}]"]
+    found = []
+    if all(source.means is not UNSET for source in model.sources):
+        found.append("needs a source that names the model, that is, one without means")
+    places = [
+        [
+            (kind, getattr(source, kind))
+            for kind in SOURCE_KINDS
+            if getattr(source, kind) is not UNSET
+        ]
+        for source in model.sources
+    ]
+    keys = [place[0][1] for place in places if place and place[0][0] == "body"]
+    for index, place in enumerate(places):
+        if len(place) != 1:
+            found.append(f"sources[{index}] must have exactly one of {', '.join(SOURCE_KINDS)}")
+            continue
+        kind, name = place[0]
+        if [(kind, name.lower())] in [[(k, n.lower()) for k, n in one] for one in places[:index]]:
+            found.append(f"sources[{index}] repeats {kind} {name}")
+        elif kind == "body" and any(name.startswith(f"{key}.") for key in keys):
+            found.append(f"sources[{index}] lies within another source")
+    return found

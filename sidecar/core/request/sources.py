@@ -1,0 +1,335 @@
+"""Say what a request will run, from the sources that its policy declares.
+
+The proxy, external authorization, policy tests and replays all use `Sources`. It collects the
+values of the sources (`head_fields.py`, `body/`), and `field_values.py` turns them into names. A
+new kind of body needs only a scanner that returns `Fields`.
+
+Rules:
+
+* If sources disagree, or two parsers could read one of them differently, the result is unknown.
+* A policy that lists sources never believes the header that the route table names. That header can
+  only make the model unknown.
+* A policy without such a list believes that header, if the body does not name another model.
+* The messages of a WebSocket are not read, so its model and its tools are unknown.
+* What was read under other declarations does not count under the present ones.
+"""
+
+import re
+from dataclasses import replace
+from typing import Protocol
+
+from msgspec import UNSET
+
+from sidecar.core.request import field_values
+from sidecar.core.request.body.decompression import Decompressor
+from sidecar.core.request.body.form_fields import FormScanner
+from sidecar.core.request.body.json_fields import JsonFields
+from sidecar.core.request.body.problem import Fields, UnreadableError
+from sidecar.core.request.head import Header, RequestHead, has_header, single_value
+from sidecar.core.request.head_fields import Found, HeadFields, unclear_header
+from sidecar.core.request.invocation import WEBSOCKET_MODELS, WEBSOCKET_TOOLS, Call, Invocation
+from sidecar.core.request.model_names import EXACT, Spelling
+from sidecar.core.request.source_body import (
+    ModelBody,
+    ModelDeclaration,
+    SourceBody,
+    ToolsBody,
+    ToolsDeclaration,
+)
+
+JSON_TYPE = re.compile(
+    rb'application/(?:[a-z0-9!#$&^_.+-]+\+)?json[ \t]*(?:;[ \t]*charset="?utf-8"?[ \t]*)?',
+    re.IGNORECASE,
+)
+WRONG_TYPE = "the Content-Type of the body does not say JSON in UTF-8"
+COMPRESSED = "the body is compressed"
+NOT_READ = "the body was not read under the present policy"
+NO_KEY = 'the body is no JSON object with a key "model"'
+NO_NAME = "the request names no model; if it runs none, its rule needs `runs: nothing`"
+TWO_MODELS = "the header and the body do not name the same model"
+NOT_LISTED = (
+    "the service may run its model under any name, and the route table does not name that model"
+)
+NO_TOOLS = "the policy does not say where a request names its tool"
+
+_PLAIN_JSON = [(b"content-type", b"application/json")]
+_FIRST_FORM = (SourceBody(body="model"),)
+_CACHE_MAX = 256  # results; a service has few models and tools
+_CACHED_BYTES_MAX = 512  # of the values from which a cached result was made
+
+
+class _Scanner(Protocol):
+    def feed(self, data: bytes) -> None: ...
+
+    def end(self) -> tuple[Fields, ...]: ...
+
+
+class Sources:
+    """The compiled declarations `model` and `tools` of a policy.
+
+    Attributes:
+        max_bytes: How much of a body is buffered in memory; 0 if no source is in the body.
+        lists_sources: Whether the policy lists the sources of the model.
+        reads_model: Whether the policy reads the model, from listed sources or from the body.
+        reads_calls: Whether the policy reads JSON-RPC calls.
+        runs_models: False if the policy says that the service runs no model.
+        runs_tools: False if the policy says that the service runs no tool.
+        only_listed: Whether names count only on a route that lists its models.
+        spelling: What the service ignores in the name of a model.
+    """
+
+    __slots__ = (
+        "_any_type", "_by_key", "_declared", "_head", "_json", "_known", "_separator",
+        "lists_sources", "max_bytes", "only_listed", "reads_calls", "reads_model", "runs_models",
+        "runs_tools", "spelling",
+    )  # fmt: skip
+
+    def __init__(self, model: ModelDeclaration = UNSET, tools: ToolsDeclaration = UNSET) -> None:
+        self._declared = (model, tools)
+        self.runs_models, self.runs_tools = model != "none", tools != "none"
+        self.reads_model = isinstance(model, ModelBody)
+        self.reads_calls = isinstance(tools, ToolsBody)
+        self.lists_sources = self.only_listed = self._any_type = False
+        self.spelling, self._separator, self.max_bytes = EXACT, "", 0
+        sources: tuple[SourceBody, ...] = ()
+        if isinstance(model, ModelBody):
+            sources = model.sources or _FIRST_FORM
+            self.lists_sources, self.only_listed = bool(model.sources), bool(model.only_listed)
+            self._any_type, self._separator = bool(model.any_content_type), model.separator or ""
+            self.spelling = Spelling.of(model.spelling)
+            self.max_bytes = model.max_bytes if any(one.body for one in sources) else 0
+        self._by_key = {one.body: one for one in sources if one.body is not UNSET}
+        keys = [*self._by_key]
+        if isinstance(tools, ToolsBody):
+            self.max_bytes = max(self.max_bytes, tools.max_bytes)
+            keys += [key for key in (field_values.METHOD, field_values.TOOL) if key not in keys]
+        self._head = HeadFields(sources)
+        self._json = JsonFields(keys, has_batches=self.reads_calls) if keys else None
+        self._known: dict[tuple[object, ...], Invocation] = {}
+
+    # Reading the body. The caller stores the result in `head.invocation`.
+
+    def read(self, head: RequestHead, body: bytes) -> Invocation:
+        """Return what a request with this complete body will run."""
+        if self._json is None or _content_lines(head.headers) != _PLAIN_JSON:
+            reader = self.reader(head)
+            reader.feed(body)
+            return reader.end()
+        try:
+            return self.combine(head, self._json.read(body), is_form=False)
+        except UnreadableError as error:
+            return self.unknown(str(error))
+
+    def reader(self, head: RequestHead) -> "BodyReader":
+        """Return a reader for a body that arrives in pieces."""
+        reader = BodyReader(self, head)
+        if self._json is not None:
+            try:
+                reader.start(*self._choose_scanner(head.headers, self._json))
+            except UnreadableError as error:
+                reader.problem, reader.is_refused = str(error), True
+        return reader
+
+    def unknown(self, problem: str) -> Invocation:
+        """Return the result for a body that can't be read."""
+        return Invocation(
+            model_problem=problem if self.reads_model else "",
+            call_problem=problem if self.reads_calls else "",
+            read_by=self._declared,
+        )
+
+    def _choose_scanner(
+        self, headers: tuple[Header, ...], fields: JsonFields
+    ) -> tuple[_Scanner, Decompressor | None]:
+        lines, decompressor = tuple(_content_lines(headers)), None
+        if has_header(lines, b"content-encoding"):
+            coding = single_value(lines, b"content-encoding")
+            if coding is None or not (self.lists_sources or self.reads_calls):
+                raise UnreadableError(COMPRESSED)
+            decompressor = Decompressor(coding)
+        kind = single_value(lines, b"content-type") or b""
+        if self.lists_sources and kind.lower().startswith(b"multipart/"):
+            return FormScanner(self._by_key, kind), decompressor
+        # Other text than UTF-8 is no valid JSON for the scanner, unless a charset redefines it.
+        is_read_anyway = self._any_type and not any(b"charset" in line[1].lower() for line in lines)
+        if is_read_anyway or JSON_TYPE.fullmatch(kind) or (self._any_type and _is_utf8(kind)):
+            return fields.scanner(), decompressor
+        raise UnreadableError(WRONG_TYPE)
+
+    def combine(self, head: RequestHead, items: tuple[Fields, ...], *, is_form: bool) -> Invocation:
+        """Return what a request will run, given the fields of each object in its body."""
+        try:
+            in_head = self._head.read(head) if self._head.is_used else ()
+        except UnreadableError as error:
+            return self.unknown(str(error))
+        key = (items, in_head, is_form)
+        found = self._known.get(key)
+        if found is None:
+            found = self._make(items, in_head, is_form=is_form)
+            values = [value for fields in (*items, in_head) for _, value in fields]
+            if len(items) <= 1 and sum(map(len, values)) <= _CACHED_BYTES_MAX:
+                if len(self._known) >= _CACHE_MAX:
+                    self._known.clear()
+                self._known[key] = found
+        if found.calls and (problem := _header_problem(head.headers, found.calls)):
+            return replace(found, calls=(), call_problem=problem)
+        return found
+
+    def _make(self, items: tuple[Fields, ...], in_head: Found, *, is_form: bool) -> Invocation:
+        is_in_path = any(source.path is not UNSET for source, _ in in_head)
+        found = Invocation(is_in_path=is_in_path, read_by=self._declared)
+        if self.reads_model:
+            try:
+                names = [self._models(one, in_head, is_form=is_form) for one in items or [()]]
+                if all(names):
+                    found = replace(found, models=field_values.limited(sum(names, ())))
+                elif self.lists_sources or items:
+                    found = replace(found, model_problem=NO_NAME if self.lists_sources else NO_KEY)
+            except UnreadableError as error:
+                found = replace(found, model_problem=str(error))
+        if not self.reads_calls:
+            return found
+        if is_form:
+            return replace(found, call_problem=WRONG_TYPE)
+        try:
+            return replace(found, calls=field_values.calls_of(items))
+        except UnreadableError as error:
+            return replace(found, call_problem=str(error))
+
+    def _models(self, fields: Fields, in_head: Found, *, is_form: bool) -> tuple[bytes, ...]:
+        found: list[tuple[SourceBody, field_values.Value]] = [
+            (source, value.decode("latin-1")) for source, value in in_head
+        ]
+        for key, raw in fields:
+            if key in self._by_key:
+                value = raw.decode("latin-1") if is_form else field_values.json_value(raw)
+                found.append((self._by_key[key], value))
+        return field_values.models_of(found, self._separator)
+
+    # For the decision.
+
+    def resolve(self, head: RequestHead, header: bytes | None) -> Invocation:
+        """Return what a request will run.
+
+        A result without models and without a problem means that the request has no place for a
+        name, which only a policy without a list of sources accepts.
+
+        Args:
+            head: The request head, with what was read from its body.
+            header: The header that names the model according to the route table, or None.
+        """
+        found = self._stored(head)
+        if not self.reads_calls and self.runs_tools:
+            found = replace(found, call_problem=NO_TOOLS)
+        elif self.reads_calls and head.is_websocket:
+            found = replace(found, call_problem=WEBSOCKET_TOOLS)
+        if not self.runs_models:
+            return found
+        if header is not None and has_header(head.headers, header):
+            found = self._with_header(found, single_value(head.headers, header), header)
+        elif head.has_body and not self.reads_model:
+            found = replace(found, model_problem=no_place(header))
+        return replace(found, model_problem=WEBSOCKET_MODELS) if head.is_websocket else found
+
+    def has_conflict(self, head: RequestHead, header: bytes | None) -> bool:
+        """Return whether a header that the policy would believe contradicts the body."""
+        if header is None or self.lists_sources or head.invocation is None:
+            return False
+        in_header, in_body = single_value(head.headers, header), self._stored(head).models
+        return in_header is not None and bool(in_body) and in_body != (in_header,)
+
+    def _stored(self, head: RequestHead) -> Invocation:
+        found = head.invocation
+        if found is not None and (
+            found.read_by is self._declared or found.read_by == self._declared
+        ):
+            return found
+        if head.has_body and self.max_bytes:
+            return self.unknown(NOT_READ)
+        return self.combine(head, (), is_form=False)
+
+    def _with_header(self, found: Invocation, value: bytes | None, header: bytes) -> Invocation:
+        if value is None:
+            kept = found.models if self.lists_sources else ()
+            return replace(found, models=kept, model_problem=unclear_header(header))
+        if found.model_problem:
+            return found
+        if not found.models:
+            return replace(found, models=(value,))
+        if self.spelling.normal(value) == self.spelling.normal(found.models[0]):
+            return found
+        kept = found.models if self.lists_sources else ()
+        return replace(found, models=kept, model_problem=TWO_MODELS)
+
+
+class BodyReader:
+    """Reads one body while it arrives.
+
+    Attributes:
+        problem: Why the body can't be read, or an empty string. It may be set before the body ends.
+        is_refused: Whether the headers alone make the body unreadable.
+    """
+
+    __slots__ = ("_decompressor", "_head", "_scanner", "_sources", "is_refused", "problem")
+
+    def __init__(self, sources: Sources, head: RequestHead) -> None:
+        self._sources = sources
+        self._head = head
+        self._scanner: _Scanner | None = None
+        self._decompressor: Decompressor | None = None
+        self.problem = ""
+        self.is_refused = False
+
+    def start(self, scanner: _Scanner, decompressor: Decompressor | None) -> None:
+        """Set how the body is read."""
+        self._scanner, self._decompressor = scanner, decompressor
+
+    def feed(self, data: bytes) -> None:
+        """Process the next piece of the body."""
+        if self._scanner is None:
+            return
+        try:
+            for piece in (data,) if self._decompressor is None else self._decompressor.feed(data):
+                self._scanner.feed(piece)
+        except UnreadableError as error:
+            self._scanner, self._decompressor, self.problem = None, None, str(error)
+
+    def end(self, problem: str = "") -> Invocation:
+        """Return the result, after the end of the body or after a problem of the caller."""
+        if problem := self.problem or problem:
+            return self._sources.unknown(problem)
+        try:
+            if self._decompressor is not None:
+                self._decompressor.end()
+            items = () if self._scanner is None else self._scanner.end()
+        except UnreadableError as error:
+            return self._sources.unknown(str(error))
+        return self._sources.combine(
+            self._head, items, is_form=isinstance(self._scanner, FormScanner)
+        )
+
+
+def no_place(header: bytes | None) -> str:
+    """Return the problem of a request that names no model where a policy without sources looks."""
+    if header is not None:
+        return f"there is no header {header.decode()}"
+    return "neither the policy nor the route table says where a request names its model"
+
+
+def _content_lines(headers: tuple[Header, ...]) -> list[Header]:
+    return [line for line in headers if line[0].startswith(b"content")]
+
+
+def _is_utf8(content_type: bytes) -> bool:
+    return content_type.lower().replace(b" ", b"").partition(b";")[2] == b"charset=utf-8"
+
+
+def _header_problem(headers: tuple[Header, ...], calls: tuple[Call, ...]) -> str:
+    """Return the problem if the headers in which MCP repeats method and tool say something else."""
+    for name, values in (
+        (b"mcp-method", {call.method for call in calls}),
+        (b"mcp-name", {call.tool for call in calls if call.tool}),
+    ):
+        if values and has_header(headers, name) and values != {single_value(headers, name)}:
+            return f"the header {name.decode()} does not agree with the body"
+    return ""
