@@ -7,6 +7,9 @@ kind: GatePolicy
 metadata: {name: bentoml}
 spec:
   failurePolicy: Fail
+  # Requests do not name the models of a service, so a halt of any model stops them. To change this,
+  # name the model with `onlyModel` in the route table.
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     # Services that other services depend on accept pickled objects, which can run any code.
@@ -28,22 +31,31 @@ spec:
       action: permit
       methods: [POST]
       paths: [/*/submit, /*/retry]
+    - name: permit-status
+      action: permit
+      methods: [GET]
+      paths: [/*/status]
+      runs: nothing
     - name: permit-results
       action: permit
       methods: [GET]
-      paths: [/*/status, /*/get]
+      paths: [/*/get]
+      runs: stored-output
     - name: permit-cancel
       action: permit
       methods: [PUT]
       paths: [/*/cancel]
+      runs: nothing
     # BentoML's client reads /schema.json before its first call.
     - name: permit-schema
       action: permit
       methods: [GET, HEAD]
       paths: [/schema.json]
+      runs: nothing
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/**]
+      runs: nothing

@@ -6,6 +6,11 @@ kind: GatePolicy
 metadata: {name: kserve-v2}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -35,17 +40,21 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/v2, /v2/models]
+      runs: nothing
     - name: permit-model-metadata
       action: permit
       methods: [GET, HEAD]
       paths: [/v2/models/*, /v2/models/*/versions/*]
+      runs: nothing
     - name: permit-model-ready
       action: permit
       methods: [GET, HEAD]
       paths: [/v2/models/*/ready, /v2/models/*/versions/*/ready]
+      runs: nothing
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/v2, /v2/models, /v2/models/**]
+      runs: nothing

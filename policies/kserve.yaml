@@ -6,6 +6,14 @@ kind: GatePolicy
 metadata: {name: kserve}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v1/models/{model}:*"}
+      - {path: "/v2/models/{model}/**"}
+      - {body: model}
+    anyContentType: true
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -44,3 +52,4 @@ spec:
         - /openai/v1/models
         - /openai/v1/models/*
         - /v1/timeseries/models
+      runs: nothing

@@ -7,6 +7,14 @@ kind: GatePolicy
 metadata: {name: llama-cpp}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+    anyContentType: true
+    # A server with one model runs it under any name, so the route table has to name the models.
+    onlyListed: true
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     # With these two, clients could run commands on the server or send requests from it.
@@ -50,11 +58,18 @@ spec:
         - /audio/speech
         - /v1/audio/speech
       inFlight: cut
+    - name: permit-cancel
+      action: permit
+      methods: [DELETE]
+      paths: [/v1/stream]
+      runs: nothing
     - name: permit-resumption
       action: permit
       methods: [GET, POST, DELETE]
       paths: [/v1/stream, /v1/streams/lookup]
       inFlight: cut
+      runs: stored-output
+    # A server with several models starts the one that these requests name, so halts apply to them.
     - name: permit-tokens
       action: permit
       methods: [POST]
@@ -71,9 +86,11 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/models, /v1/models, /props]
+      runs: nothing
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/**]
+      runs: nothing

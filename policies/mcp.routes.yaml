@@ -7,7 +7,12 @@ spec:
   upstreams:
     tools: "127.0.0.1:8000"
   routes:
-    - {name: mcp, paths: [/mcp], upstream: tools}
-    - {name: discovery, paths: [/.well-known/oauth-protected-resource, /.well-known/oauth-protected-resource/mcp], upstream: tools}
+    - {name: mcp, paths: [/mcp, /mcp/], upstream: tools}
+    - name: discovery
+      paths:
+        - /.well-known/oauth-protected-resource
+        - /.well-known/oauth-protected-resource/mcp
+        - /.well-known/oauth-protected-resource/mcp/
+      upstream: tools
   # A trusted proxy must set these headers, and remove them from the requests of clients.
   attributes: {agent: x-agent, tenant: x-tenant}

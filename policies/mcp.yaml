@@ -4,66 +4,74 @@
 # stream, and DELETE to end a session. The endpoints of the older transport (/sse, /messages) have
 # no route.
 #
-# The policy does not read the body of a message, which names the tool and its arguments.
+# The gate reads the method and the tool from each message, and never records the arguments. To
+# permit only some tools, add a list such as `budgets: {tools: [search, fetch]}`.
 apiVersion: epochgate.io/v1alpha1
 kind: GatePolicy
 metadata: {name: mcp}
 spec:
   failurePolicy: Fail
+  model: none
+  tools: {from: jsonrpc, maxBytes: 64KiB}
   variables:
-    - name: accept
-      expression: "'accept' in request.headers ? request.headers['accept'] : ''"
+    - name: origin
+      expression: "'origin' in request.headers ? request.headers['origin'] : ''"
     - name: session
       expression: "'mcp-session-id' in request.headers ? request.headers['mcp-session-id'] : ''"
   rules:
     - name: permit-message
       action: permit
       methods: [POST]
-      paths: [/mcp]
+      paths: [/mcp, /mcp/]
       inFlight: cut
-      validations:
-        # The specification requires this header from every client.
-        - name: accepts-both
-          expression: variables.accept.contains('application/json') && variables.accept.contains('text/event-stream')
-          message: accept must list application/json and text/event-stream
     # Clients also ask a server without sessions for a stream, and expect its own answer.
     - name: permit-stream
       action: permit
       methods: [GET]
-      paths: [/mcp]
+      paths: [/mcp, /mcp/]
       inFlight: cut
-      validations:
-        - name: accepts-events
-          expression: variables.accept.contains('text/event-stream')
-          message: accept must list text/event-stream
+      # This stream is silent while the server has no notifications.
+      streamTimeout: 24h
+      runs: nothing
     - name: permit-end
       action: permit
       methods: [DELETE]
-      paths: [/mcp]
+      paths: [/mcp, /mcp/]
       validations:
         - name: end-of-a-session
           expression: variables.session != ''
           message: mcp-session-id says which session ends
+      runs: nothing
     # Clients read here which authorization server to use.
     - name: permit-discovery
       action: permit
       methods: [GET]
-      paths: [/.well-known/oauth-protected-resource, /.well-known/oauth-protected-resource/mcp]
+      paths:
+        - /.well-known/oauth-protected-resource
+        - /.well-known/oauth-protected-resource/mcp
+        - /.well-known/oauth-protected-resource/mcp/
+      runs: nothing
     # A CORS preflight passes only if the validation known-origin accepts its origin.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths:
         - /mcp
+        - /mcp/
         - /.well-known/oauth-protected-resource
         - /.well-known/oauth-protected-resource/mcp
+        - /.well-known/oauth-protected-resource/mcp/
+      runs: nothing
   validations:
     # Prevents DNS rebinding: web pages that reach this server under a name of their own. Clients
-    # other than browsers send no Origin header. Add the origins of your own pages here.
+    # other than browsers send no Origin header. Like the SDK's server, this policy accepts pages on
+    # the user's own machine. Add the origins of your own pages to the first list.
     - name: known-origin
       expression: |-
         !('origin' in request.headers)
-          || request.headers['origin'] in ['https://assistant.example.com']
+          || variables.origin in ['https://assistant.example.com']
+          || !variables.origin.contains(',') && ['http://localhost', 'http://127.0.0.1', 'http://[::1]']
+            .exists(site, variables.origin == site || variables.origin.startsWith(site + ':'))
       message: not from this origin
     - name: known-revision
       expression: |-

@@ -5,6 +5,11 @@ kind: GatePolicy
 metadata: {name: mlserver}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -42,9 +47,11 @@ spec:
         - /v2/models/*/versions/*
         - /v2/models/*/ready
         - /v2/models/*/versions/*/ready
+      runs: nothing
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/v2, /v2/models/**]
+      runs: nothing

@@ -8,6 +8,21 @@ kind: GatePolicy
 metadata: {name: ollama}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      # For transcriptions, Ollama prefers the query to the field of the form.
+      - {query: model}
+    anyContentType: true
+    spelling:
+      ignoreCase: true
+      prefixes: [registry.ollama.ai/, library/]
+      suffixes: [":local", ":latest"]
+  tools: none
+  variables:
+    - name: origin
+      expression: "'origin' in request.headers ? request.headers['origin'] : ''"
   rules:
     - name: deny-model-changes
       action: deny
@@ -50,24 +65,33 @@ spec:
       action: permit
       methods: [POST]
       paths: [/api/show]
+      runs: nothing
     - name: permit-models
       action: permit
       methods: [GET, HEAD]
       paths: [/api/tags, /api/ps, /v1/models, /v1/models/*]
+      runs: nothing
     # A CORS preflight passes only if the validation no-web-pages accepts its origin.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/api/*, /v1/**]
+      runs: nothing
   validations:
-    # Browsers mark most requests of web pages with one of these headers. To admit your own page,
-    # put `request.headers['origin'] == 'https://chat.example.com' ||` before the expression, and
-    # set OLLAMA_ORIGINS.
+    # Browsers mark most requests of web pages with the header Origin or Sec-Fetch-Site. Like Ollama,
+    # this policy accepts desktop applications and pages on the user's own machine. To admit another
+    # page, add its origin to the second list, and set OLLAMA_ORIGINS. Several headers of one name
+    # are joined by commas.
     - name: no-web-pages
       expression: |-
-        !('origin' in request.headers)
-          && (!('sec-fetch-site' in request.headers) || request.headers['sec-fetch-site'] == 'none')
-      message: not from web pages; the validation no-web-pages denies CORS requests
+        'origin' in request.headers
+          ? !variables.origin.contains(',') && (
+              ['app://', 'file://', 'tauri://', 'vscode-file://', 'vscode-webview://']
+                .exists(scheme, variables.origin.startsWith(scheme))
+              || ['http://localhost', 'https://localhost', 'http://127.0.0.1', 'https://127.0.0.1']
+                .exists(site, variables.origin == site || variables.origin.startsWith(site + ':')))
+          : !('sec-fetch-site' in request.headers) || request.headers['sec-fetch-site'] == 'none'
+      message: not from this web page; add its origin to the validation no-web-pages
     # Prevents DNS rebinding: a page that reaches this port under a public name of its own can send
     # GET requests without the headers above. Addresses end with a digit or have no dot. Add the
     # ends of your own host names to the first list.

@@ -8,6 +8,16 @@ kind: GatePolicy
 metadata: {name: openai}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      # These are not part of OpenAI's API, but some servers choose models or adapters by them.
+      - {query: model, means: further}
+      - {body: fallbacks, means: further}
+      - {body: lora_path, means: further}
+    separator: ","
+  tools: none
   rules:
     # Administrative routes, with all methods.
     - name: deny-lora
@@ -65,17 +75,21 @@ spec:
       action: permit
       methods: [GET]
       paths: [/v1/responses/*, /v1/responses/*/input_items]
+      runs: stored-output
     - name: permit-cancel
       action: permit
       methods: [POST]
       paths: [/v1/responses/*/cancel]
+      runs: nothing
     - name: permit-models
       action: permit
       methods: [GET, HEAD]
       paths: [/v1/models, /v1/models/**]
+      runs: nothing
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/v1/**]
+      runs: nothing

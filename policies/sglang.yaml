@@ -8,6 +8,16 @@ kind: GatePolicy
 metadata: {name: sglang}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      - {body: lora_path, means: further}
+    # A request chooses an adapter with the name BASE:ADAPTER.
+    separator: ":"
+    # SGLang runs its model under any name, so the route table has to name the model.
+    onlyListed: true
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-model-changes
@@ -66,14 +76,17 @@ spec:
       action: permit
       methods: [GET]
       paths: [/v1/responses/*]
+      runs: stored-output
     - name: permit-cancel
       action: permit
       methods: [POST]
       paths: [/v1/responses/*/cancel]
+      runs: nothing
     - name: permit-sessions
       action: permit
       methods: [GET, POST]
       paths: [/open_session, /close_session]
+      runs: nothing
     - name: permit-text
       action: permit
       methods: [POST]
@@ -85,14 +98,17 @@ spec:
         - /v1/messages/count_tokens
         - /parse_function_call
         - /separate_reasoning
+      runs: nothing
     - name: permit-model
       action: permit
       methods: [POST]
       paths: [/api/show]
+      runs: nothing
     - name: permit-models
       action: permit
       methods: [GET, HEAD]
       paths: [/, /v1/models, /v1/models/**, /model_info, /get_model_info, /api/tags]
+      runs: nothing
     # This health check always runs the model, so the route table does not exempt it.
     - name: permit-probe
       action: permit
@@ -104,3 +120,4 @@ spec:
       action: permit
       methods: [OPTIONS]
       paths: [/generate, /encode, /classify, /tokenize, /detokenize, /v1/**, /v2/embed, /api/*]
+      runs: nothing

@@ -10,6 +10,11 @@ kind: GatePolicy
 metadata: {name: strict}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+  tools: none
   rules:
     - name: permit-chat
       action: permit
@@ -22,3 +27,4 @@ spec:
       methods: [GET]
       paths: [/v1/models]
       headers: [{name: x-edge-verified, value: "true"}]
+      runs: nothing

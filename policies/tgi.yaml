@@ -7,6 +7,14 @@ kind: GatePolicy
 metadata: {name: tgi}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      - {body: parameters.adapter_id, means: further}
+    # The server runs its model under any name, so the route table has to name the model.
+    onlyListed: true
+  tools: none
   rules:
     - name: deny-api-docs
       action: deny
@@ -37,15 +45,23 @@ spec:
       action: permit
       methods: [POST]
       paths: [/tokenize, /chat_tokenize]
+      runs: nothing
     - name: permit-model
       action: permit
       methods: [GET, HEAD]
-      paths: [/, /info, /v1/models]
+      paths: [/info, /v1/models]
+      runs: nothing
+    # This health check runs the model while the server counts as unhealthy.
+    - name: permit-probe
+      action: permit
+      methods: [GET, HEAD]
+      paths: [/]
     # The service answers CORS preflights, so its settings say which web pages may call it.
     # Remove this rule if no page of another origin needs the service.
     - name: permit-preflight
       action: permit
       methods: [OPTIONS]
       paths: [/, /generate, /generate_stream, /tokenize, /chat_tokenize, /info, /v1/**]
+      runs: nothing
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

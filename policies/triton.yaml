@@ -9,6 +9,11 @@ kind: GatePolicy
 metadata: {name: triton}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -52,10 +57,12 @@ spec:
       action: permit
       methods: [GET, HEAD]
       paths: [/v2]
+      runs: nothing
     - name: permit-statistics
       action: permit
       methods: [GET]
       paths: [/v2/models/stats, /v2/models/*/stats, /v2/models/*/versions/*/stats]
+      runs: nothing
     - name: permit-model-metadata
       action: permit
       methods: [GET, HEAD]
@@ -64,9 +71,11 @@ spec:
         - /v2/models/*/versions/*
         - /v2/models/*/config
         - /v2/models/*/versions/*/config
+      runs: nothing
     - name: permit-model-ready
       action: permit
       methods: [GET, HEAD]
       paths: [/v2/models/*/ready, /v2/models/*/versions/*/ready]
+      runs: nothing
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

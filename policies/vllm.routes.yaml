@@ -14,5 +14,6 @@ spec:
     - {target: /metrics, upstream: model}
     - {target: /ping, upstream: model}
     - {target: /version, upstream: model}
-  # A trusted proxy must set these headers, and remove them from the requests of clients.
+  # A trusted proxy must set these headers, and remove them from the requests of clients. The
+  # policy reads the model from the body. If x-model names another one, the model is unknown.
   attributes: {agent: x-agent, model: x-model, tenant: x-tenant}

@@ -11,6 +11,11 @@ kind: GatePolicy
 metadata: {name: vllm}
 spec:
   failurePolicy: Fail
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+  tools: none
   rules:
     - name: deny-adapters
       action: deny
@@ -100,18 +105,22 @@ spec:
       action: permit
       methods: [GET]
       paths: [/v1/responses/*]
+      runs: stored-output
     - name: permit-cancel
       action: permit
       methods: [POST]
       paths: [/v1/responses/*/cancel]
+      runs: nothing
     - name: permit-tokens
       action: permit
       methods: [POST]
       paths: [/tokenize, /detokenize]
+      runs: nothing
     - name: permit-models
       action: permit
       methods: [GET, HEAD]
       paths: [/v1/models, /v1/models/*]
+      runs: nothing
     # This health check runs the model, so the route table does not exempt it.
     - name: permit-probe
       action: permit
@@ -123,7 +132,8 @@ spec:
       action: permit
       methods: [OPTIONS]
       paths: [/v1/**, /v2/*, /cohere/v2/chat, /tokenize, /detokenize]
-  # Values from the headers of the trusted proxy; empty if it sent none.
+      runs: nothing
+  # The agent comes from a header of the trusted proxy, and is empty if it sent none.
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
     - {key: model, valueExpression: request.model}

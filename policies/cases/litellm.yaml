@@ -34,6 +34,7 @@ spec:
         - POST /images/edits
         - POST /images/generations
         - GET /metrics/
+        - GET /model/info
         - GET /models
         - GET /models/{model_id}
         - POST /moderations
@@ -63,6 +64,7 @@ spec:
         - POST /v1/images/generations
         - POST /v1/messages
         - POST /v1/messages/count_tokens
+        - GET /v1/model/info
         - GET /v1/models
         - GET /v1/models/{model_id}
         - POST /v1/moderations

@@ -92,14 +92,15 @@ spec:
             - {name: Mcp-Session-Id, value: mine}
             - {name: Mcp-Session-Id, value: yours}
       expect: {decision: deny, clause: one-session}
-    - {name: a message without accept, given: {request: {headers: []}}, expect: {decision: deny, clause: accepts-both}}
-    - {name: a message that accepts JSON only, given: {request: {headers: [{name: Accept, value: application/json}]}}, expect: {decision: deny, clause: accepts-both}}
+    - {name: the server judges the header Accept, given: {request: {headers: [{name: Accept, value: "*/*"}]}}, expect: {decision: permit}}
     - {name: a stream of no session, given: {request: {method: GET, headers: [{name: Accept, value: text/event-stream}]}}, expect: {decision: permit, rule: permit-stream}}
-    - {name: a stream without accept, given: {request: {method: GET, headers: []}}, expect: {decision: deny, clause: accepts-events}}
     - {name: end of no session, given: {request: {method: DELETE, headers: []}}, expect: {decision: deny, clause: end-of-a-session}}
     - {name: by PUT, given: {request: {method: PUT}}, expect: {decision: deny, reason: EG204}}
     - {name: the transport before, given: {request: {method: GET, path: /sse}}, expect: {decision: deny, reason: EG302}}
-    - {name: attack by a trailing slash, given: {request: {path: /mcp/}}, expect: {decision: deny, reason: EG302}}
+    - {name: a server that is mounted in an application, given: {request: {path: /mcp/}}, expect: {decision: permit, rule: permit-message}}
+    - {name: a page on the same machine, given: {request: {headers: [{name: Origin, value: "http://localhost:6274"}]}}, expect: {decision: permit}}
+    - {name: attack by a name that begins like a local one, given: {request: {headers: [{name: Origin, value: "http://localhost.evil.example"}]}}, expect: {decision: deny, clause: known-origin}}
+    - {name: attack by a second origin after a local one, given: {request: {headers: [{name: Origin, value: "http://localhost:1"}, {name: Origin, value: "https://evil.example"}]}}, expect: {decision: deny, clause: known-origin}}
     - {name: call a tool without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://assistant.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
     - {name: a CORS preflight of another page, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, clause: known-origin}}

@@ -26,7 +26,10 @@ spec:
     - {name: chat at the end of a lease, given: {lease: {remaining: 100ms}}, expect: {decision: deny, clause: lease-lasts}}
     - {name: attack by a web page, given: {request: {headers: [{name: Origin, value: "https://evil.example"}]}}, expect: {decision: deny, reason: EG204, clause: no-web-pages}}
     - {name: attack by a page without an origin, given: {request: {headers: [{name: Origin, value: "null"}]}}, expect: {decision: deny, clause: no-web-pages}}
-    - {name: a web page asks for models, given: {request: {method: GET, path: /api/tags, headers: [{name: Origin, value: "http://localhost"}]}}, expect: {decision: deny, clause: no-web-pages}}
+    - {name: attack by a page whose name begins like a local one, given: {request: {headers: [{name: Origin, value: "http://localhost.evil.example"}]}}, expect: {decision: deny, clause: no-web-pages}}
+    - {name: attack by a second origin, given: {request: {headers: [{name: Origin, value: "app://a"}, {name: Origin, value: "https://evil.example"}]}}, expect: {decision: deny, clause: no-web-pages}}
+    - {name: a page on the same machine, given: {request: {headers: [{name: Origin, value: "http://localhost:3000"}]}}, expect: {decision: permit}}
+    - {name: a desktop application, given: {request: {headers: [{name: Origin, value: "app://obsidian.md"}, {name: Sec-Fetch-Site, value: cross-site}]}}, expect: {decision: permit}}
     - {name: outside of both interfaces, given: {request: {path: /debug}}, expect: {decision: deny, reason: EG302}}
     - {name: attack by an encoded letter, given: {request: {path: /api/pul%6c}}, expect: {decision: deny, reason: EG302}}
 

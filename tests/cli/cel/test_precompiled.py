@@ -31,7 +31,7 @@ def test_an_edited_copy_has_the_same_bytes_without_the_library(path, tmp_path, m
     assert load_policy(copy) == compiled
 
 
-@pytest.mark.parametrize(("old", "new"), [("<= 128", "<= 64"), ("name: accept\n", "name: other\n")])
+@pytest.mark.parametrize(("old", "new"), [("<= 128", "<= 64"), ("name: origin\n", "name: other\n")])
 def test_a_changed_expression_or_variable_needs_the_library(old, new, tmp_path, monkeypatch):
     copy = tmp_path / "mine.yaml"
     copy.write_text((ROOT / "policies/mcp.yaml").read_text().replace(old, new))
