@@ -7,9 +7,6 @@ kind: GatePolicy
 metadata: {name: bentoml}
 spec:
   failurePolicy: Fail
-  # Requests do not name the models of a service, so a halt of any model stops them. To change this,
-  # name the model with `onlyModel` in the route table.
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     # Services that other services depend on accept pickled objects, which can run any code.
@@ -59,3 +56,6 @@ spec:
       methods: [OPTIONS]
       paths: [/**]
       runs: nothing
+  # Requests do not name the models of a service, so a halt of any model stops them. To change this,
+  # name the model with `onlyModel` in the route table.
+  tools: none

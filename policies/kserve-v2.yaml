@@ -6,11 +6,6 @@ kind: GatePolicy
 metadata: {name: kserve-v2}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {path: "/v2/models/{model}/**"}
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -58,3 +53,8 @@ spec:
       methods: [OPTIONS]
       paths: [/v2, /v2/models, /v2/models/**]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none

@@ -6,14 +6,6 @@ kind: GatePolicy
 metadata: {name: kserve}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {path: "/v1/models/{model}:*"}
-      - {path: "/v2/models/{model}/**"}
-      - {body: model}
-    anyContentType: true
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -53,3 +45,11 @@ spec:
         - /openai/v1/models/*
         - /v1/timeseries/models
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v1/models/{model}:*"}
+      - {path: "/v2/models/{model}/**"}
+      - {body: model}
+    anyContentType: true
+  tools: none

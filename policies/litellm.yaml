@@ -8,32 +8,6 @@ kind: GatePolicy
 metadata: {name: litellm}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-      - {path: "/openai/deployments/{model}/**"}
-      - {path: "/v1beta/models/{model}:*"}
-      # Some routes prefer the query to the body, and the others ignore it.
-      - {query: model, means: further}
-      - {body: fallbacks, means: further}
-      - {body: context_window_fallbacks, means: further}
-      - {body: content_policy_fallbacks, means: further}
-      # These keys change the routing, or the request that LiteLLM sends to the provider.
-      - {body: api_base, means: unknown}
-      - {body: base_url, means: unknown}
-      - {body: context_window_fallback_dict, means: unknown}
-      - {body: custom_llm_provider, means: unknown}
-      - {body: deployment_id, means: unknown}
-      - {body: extra_body.model, means: unknown}
-      - {body: litellm_credential_name, means: unknown}
-      - {body: model_list, means: unknown}
-      - {body: router_settings_override, means: unknown}
-      - {body: user_config, means: unknown}
-    separator: ","
-  # LiteLLM can call the tools of MCP servers in its own configuration during a chat. Put a gate
-  # before these servers, or remove this line, so that a halt of any tool stops all chats.
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     # LiteLLM takes the first segment of these paths for the name of an MCP server.
@@ -164,3 +138,29 @@ spec:
         - /v1/models
         - /v1/messages
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      - {path: "/openai/deployments/{model}/**"}
+      - {path: "/v1beta/models/{model}:*"}
+      # Some routes prefer the query to the body, and the others ignore it.
+      - {query: model, means: further}
+      - {body: fallbacks, means: further}
+      - {body: context_window_fallbacks, means: further}
+      - {body: content_policy_fallbacks, means: further}
+      # These keys change the routing, or the request that LiteLLM sends to the provider.
+      - {body: api_base, means: unknown}
+      - {body: base_url, means: unknown}
+      - {body: context_window_fallback_dict, means: unknown}
+      - {body: custom_llm_provider, means: unknown}
+      - {body: deployment_id, means: unknown}
+      - {body: extra_body.model, means: unknown}
+      - {body: litellm_credential_name, means: unknown}
+      - {body: model_list, means: unknown}
+      - {body: router_settings_override, means: unknown}
+      - {body: user_config, means: unknown}
+    separator: ","
+  # LiteLLM can call the tools of MCP servers in its own configuration during a chat. Put a gate
+  # before these servers, or remove this line, so that a halt of any tool stops all chats.
+  tools: none

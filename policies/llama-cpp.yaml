@@ -7,14 +7,6 @@ kind: GatePolicy
 metadata: {name: llama-cpp}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-    anyContentType: true
-    # A server with one model runs it under any name, so the route table has to name the models.
-    onlyListed: true
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     # With these two, clients could run commands on the server or send requests from it.
@@ -94,3 +86,11 @@ spec:
       methods: [OPTIONS]
       paths: [/**]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+    anyContentType: true
+    # A server with one model runs it under any name, so the route table has to name the models.
+    onlyListed: true
+  tools: none

@@ -11,8 +11,6 @@ kind: GatePolicy
 metadata: {name: mcp}
 spec:
   failurePolicy: Fail
-  model: none
-  tools: {from: jsonrpc, maxBytes: 64KiB}
   variables:
     - name: origin
       expression: "'origin' in request.headers ? request.headers['origin'] : ''"
@@ -30,9 +28,9 @@ spec:
       methods: [GET]
       paths: [/mcp, /mcp/]
       inFlight: cut
+      runs: nothing
       # This stream is silent while the server has no notifications.
       streamTimeout: 24h
-      runs: nothing
     - name: permit-end
       action: permit
       methods: [DELETE]
@@ -89,3 +87,5 @@ spec:
     - {key: agent, valueExpression: request.agent}
     - key: revision
       valueExpression: "'mcp-protocol-version' in request.headers ? request.headers['mcp-protocol-version'] : ''"
+  model: none
+  tools: {from: jsonrpc, maxBytes: 64KiB}

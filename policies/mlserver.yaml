@@ -5,11 +5,6 @@ kind: GatePolicy
 metadata: {name: mlserver}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {path: "/v2/models/{model}/**"}
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -55,3 +50,8 @@ spec:
       methods: [OPTIONS]
       paths: [/v2, /v2/models/**]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none

@@ -8,18 +8,6 @@ kind: GatePolicy
 metadata: {name: ollama}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-      # For transcriptions, Ollama prefers the query to the field of the form.
-      - {query: model}
-    anyContentType: true
-    spelling:
-      ignoreCase: true
-      prefixes: [registry.ollama.ai/, library/]
-      suffixes: [":local", ":latest"]
-  tools: none
   variables:
     - name: origin
       expression: "'origin' in request.headers ? request.headers['origin'] : ''"
@@ -103,3 +91,15 @@ spec:
       message: not under this host name; add it to the validation local-host
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      # For transcriptions, Ollama prefers the query to the field of the form.
+      - {query: model}
+    anyContentType: true
+    spelling:
+      ignoreCase: true
+      prefixes: [registry.ollama.ai/, library/]
+      suffixes: [":local", ":latest"]
+  tools: none

@@ -8,16 +8,6 @@ kind: GatePolicy
 metadata: {name: openai}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-      # These are not part of OpenAI's API, but some servers choose models or adapters by them.
-      - {query: model, means: further}
-      - {body: fallbacks, means: further}
-      - {body: lora_path, means: further}
-    separator: ","
-  tools: none
   rules:
     # Administrative routes, with all methods.
     - name: deny-lora
@@ -93,3 +83,13 @@ spec:
       methods: [OPTIONS]
       paths: [/v1/**]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      # These are not part of OpenAI's API, but some servers choose models or adapters by them.
+      - {query: model, means: further}
+      - {body: fallbacks, means: further}
+      - {body: lora_path, means: further}
+    separator: ","
+  tools: none

@@ -8,16 +8,6 @@ kind: GatePolicy
 metadata: {name: sglang}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-      - {body: lora_path, means: further}
-    # A request chooses an adapter with the name BASE:ADAPTER.
-    separator: ":"
-    # SGLang runs its model under any name, so the route table has to name the model.
-    onlyListed: true
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-model-changes
@@ -121,3 +111,13 @@ spec:
       methods: [OPTIONS]
       paths: [/generate, /encode, /classify, /tokenize, /detokenize, /v1/**, /v2/embed, /api/*]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      - {body: lora_path, means: further}
+    # A request chooses an adapter with the name BASE:ADAPTER.
+    separator: ":"
+    # SGLang runs its model under any name, so the route table has to name the model.
+    onlyListed: true
+  tools: none

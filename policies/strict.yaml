@@ -10,11 +10,6 @@ kind: GatePolicy
 metadata: {name: strict}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-  tools: none
   rules:
     - name: permit-chat
       action: permit
@@ -28,3 +23,8 @@ spec:
       paths: [/v1/models]
       headers: [{name: x-edge-verified, value: "true"}]
       runs: nothing
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+  tools: none

@@ -7,14 +7,6 @@ kind: GatePolicy
 metadata: {name: tgi}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-      - {body: parameters.adapter_id, means: further}
-    # The server runs its model under any name, so the route table has to name the model.
-    onlyListed: true
-  tools: none
   rules:
     - name: deny-api-docs
       action: deny
@@ -65,3 +57,11 @@ spec:
       runs: nothing
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+      - {body: parameters.adapter_id, means: further}
+    # The server runs its model under any name, so the route table has to name the model.
+    onlyListed: true
+  tools: none

@@ -9,11 +9,6 @@ kind: GatePolicy
 metadata: {name: triton}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {path: "/v2/models/{model}/**"}
-  tools: none
   rules:
     # The deny rules come first, so that no permit rule below them can permit these routes.
     - name: deny-repository
@@ -79,3 +74,8 @@ spec:
       runs: nothing
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {path: "/v2/models/{model}/**"}
+  tools: none

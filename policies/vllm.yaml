@@ -11,11 +11,6 @@ kind: GatePolicy
 metadata: {name: vllm}
 spec:
   failurePolicy: Fail
-  model:
-    maxBytes: 64KiB
-    sources:
-      - {body: model}
-  tools: none
   rules:
     - name: deny-adapters
       action: deny
@@ -137,3 +132,8 @@ spec:
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
     - {key: model, valueExpression: request.model}
+  model:
+    maxBytes: 64KiB
+    sources:
+      - {body: model}
+  tools: none
