@@ -29,6 +29,7 @@ _JSON: Final = b"application/json"
 _NAMED_EVENT: Final = b"event: error\ndata: %b\n\n"
 # go-openai takes all lines before `data` for a part of the error's JSON.
 _NAME_LAST_EVENT: Final = b"data: %b\nevent: error\n\n"
+_FAILED_EVENT: Final = b"event: response.failed\ndata: %b\n\n"
 _PLAIN_EVENT: Final = b"data: %b\n\n"
 # MCP clients ignore events of other names.
 _MESSAGE_EVENT: Final = b"event: message\ndata: %b\n\n"
@@ -76,6 +77,7 @@ class Form:
         event: The last server-sent event of a stream; `%b` stands for the JSON.
         message_header: Whether `x-error-message` repeats the text of the error.
         last_line: Whether a stream of newline-delimited JSON can end with an error.
+        event_shape: Returns the members of the last event, if they are not those of `shape`.
     """
 
     name: str
@@ -84,6 +86,7 @@ class Form:
     event: bytes
     message_header: bool = False
     last_line: bool = False
+    event_shape: Callable[[Error], Members] | None = None
 
 
 def message_header_value(text: str) -> bytes:
@@ -94,6 +97,15 @@ def message_header_value(text: str) -> bytes:
 def _openai(error: Error) -> Members:
     inner = {"message": error.text, "type": error.kind, "code": error.code, "param": None}
     return {"error": inner, **error.problem}  # go-openai needs `error` as the first key
+
+
+def _failed_response(error: Error) -> Members:
+    # Codex reads `response.error`. OpenAI's SDKs raise an error only for `error` at the top.
+    # `error` is not the first key, because go-openai would then drop the event.
+    members = _openai(error)
+    del members["type"]
+    response = {"object": "response", "status": "failed", "error": members["error"], "output": []}
+    return {"type": "response.failed", "response": response, **members}
 
 
 def _anthropic(error: Error) -> Members:
@@ -152,6 +164,9 @@ def _a2a_rest(error: Error) -> Members:
 
 PROBLEM: Final = Form("other", _PROBLEM_JSON, _openai, _NAMED_EVENT)
 OPENAI: Final = Form("OpenAI", _PROBLEM_JSON, _openai, _NAME_LAST_EVENT)
+RESPONSES: Final = Form(
+    "OpenAI Responses", _PROBLEM_JSON, _openai, _FAILED_EVENT, event_shape=_failed_response
+)
 ANTHROPIC: Final = Form("Anthropic", _JSON, _anthropic, _NAMED_EVENT)
 OPEN_INFERENCE: Final = Form("Open Inference Protocol", _JSON, _text, _PLAIN_EVENT)
 OLLAMA: Final = Form("Ollama", _JSON, _text, _PLAIN_EVENT, last_line=True)
@@ -161,14 +176,16 @@ A2A_JSON_RPC: Final = Form("A2A over JSON-RPC", _JSON, _a2a_json_rpc, _PLAIN_EVE
 A2A_REST: Final = Form("A2A over HTTP+JSON", _JSON, _a2a_rest, _NAMED_EVENT)
 
 FORMS: Final = (
-    OPENAI, ANTHROPIC, OPEN_INFERENCE, OLLAMA, TGI, MCP, A2A_JSON_RPC, A2A_REST, PROBLEM,
+    OPENAI, RESPONSES, ANTHROPIC, OPEN_INFERENCE, OLLAMA, TGI, MCP, A2A_JSON_RPC, A2A_REST, PROBLEM,
 )  # fmt: skip
 
 # The match that begins first counts, and then the first row. A prefix may precede a path, because
 # gateways put services below one.
 _PATHS: Final = (
     (OPENAI, rb"chat/completions|deployments/[^/]+/completions"),
-    (OPENAI, rb"v1/(?:completions|embeddings|responses(?:/.*)?)"),
+    (OPENAI, rb"v1/(?:completions|embeddings)"),
+    # Without `v1`, the word may also be the prefix of another service.
+    (RESPONSES, rb"v1/responses(?:/.*)?|responses(?:/(?!mcp|generate|message:)[^/]+)?"),
     (ANTHROPIC, rb"v1/messages(?:/count_tokens|/batches(?:/.*)?)?"),
     (OPEN_INFERENCE, rb"v2/(?:models|health|repository|(?:system|cuda)sharedmemory)(?:/.*)?"),
     (OPEN_INFERENCE, rb"(?<=^/)v2|v2/(?:logging|trace/setting)"),

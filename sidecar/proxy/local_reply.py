@@ -109,12 +109,12 @@ def denial_headers(failure: Failure, form: Form, decision_id: str | None) -> byt
 def encode_last_event(
     failure: Failure, caller: Caller, decision_id: str | None, now: Now, *, as_line: bool = False
 ) -> bytes:
-    """Return the last event of a stream that was cut. It contains the same JSON as a denial.
+    """Return the last event of a stream that was cut. It contains the same facts as a denial.
 
     `as_line` says that the stream is not one of server-sent events. The result is then a line of
     JSON, or b"" if the client's protocol has no such line and it could be taken for data.
     """
     if as_line and not caller.form.last_line:
         return b""
-    body = encode_body(failure, caller, decision_id, now)
+    body = encode_body(failure, caller, decision_id, now, is_event=True)
     return body + b"\n" if as_line else caller.form.event % body

@@ -19,7 +19,11 @@ TEXT = "Denied by epochgate: halt"
     [
         ("POST /v1/chat/completions|anthropic-version: 1", "OPENAI"),
         ("POST /openai/deployments/a/completions", "OPENAI"),
-        ("GET /v1/responses/mcp", "OPENAI"),
+        ("GET /v1/responses/mcp", "RESPONSES"),
+        ("POST /responses", "RESPONSES"),
+        ("GET /openai/responses/resp_1", "RESPONSES"),
+        ("POST /responses/v1/chat/completions", "OPENAI"),
+        ("POST /responses/mcp", "MCP"),
         ("POST /v1/messages", "ANTHROPIC"),
         ("POST /anthropic/v1/messages/count_tokens", "ANTHROPIC"),
         ("GET /v1/models|anthropic-version: 1", "ANTHROPIC"),

@@ -32,7 +32,13 @@ UNKNOWN_CALLER: Final = Caller(PROBLEM)
 
 
 def encode_body(
-    failure: Failure, caller: Caller, decision_id: str | None, now: Now, status: int = 0
+    failure: Failure,
+    caller: Caller,
+    decision_id: str | None,
+    now: Now,
+    status: int = 0,
+    *,
+    is_event: bool = False,
 ) -> bytes:
     """Return the JSON of a failure, on one line.
 
@@ -42,6 +48,7 @@ def encode_body(
         decision_id: The ID of the audit record, or None if there is none.
         now: The current time.
         status: The status of the response, if it is not that of the reason.
+        is_event: Whether the JSON is the last event of a stream.
     """
     reason, snapshot = failure.reason, failure.snapshot
     status = status or reason.status
@@ -61,4 +68,5 @@ def encode_body(
     }
     kind = "upstream_error" if failure.is_upstream else "governance_denial"
     error = Error(problem, status, failure.text, reason.code, kind, caller.request_id)
-    return _encode(caller.form.shape(error))
+    event_shape = caller.form.event_shape if is_event else None
+    return _encode((event_shape or caller.form.shape)(error))

@@ -89,6 +89,20 @@ async def test_the_last_event_for_openai_begins_with_the_error():
         assert event.endswith(b"}\nevent: error\n\n")
 
 
+@pytest.mark.parametrize("target", ["/v1/responses", "/responses", "/v1/responses/r?stream=true"])
+async def test_a_stream_of_the_responses_api_ends_as_a_failed_response(target):
+    async with running() as world:
+        name, data = (await last_event(world, target)).removesuffix(b"\n\n").split(b"\n")
+        denial = json.loads((await world.ask(request(target=target))).body)
+    assert name == b"event: response.failed"
+    assert data.startswith(b'data: {"type":"response.failed",')
+    event = json.loads(data.removeprefix(b"data: "))
+    assert event["response"]["status"] == "failed"
+    assert event["response"]["error"] == event["error"] == denial["error"]
+    assert event["error"]["code"] == event["reason"]
+    assert denial["type"].startswith("urn:")
+
+
 async def test_the_last_event_for_json_rpc_answers_the_request():
     async with running() as world:
         for target, start in (("/mcp", b"event: message\ndata: "), ("/agent", b"data: ")):
