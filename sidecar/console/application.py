@@ -20,6 +20,7 @@ from sidecar.console.server.streams import Streams
 from sidecar.telemetry import http_server, status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
+HEADER_MAX_BYTES = 64 * 1024  # sign-in proxies pass on their large cookies
 
 PARTS = (health.build, governance.build, lineage.build, proofs.build, report.build)
 
@@ -50,6 +51,7 @@ class Console:
             Streams(context.events, access.is_signed_in),
         )
         self.app = web.Application(client_max_size=BODY_MAX_BYTES)
+        self.app[http_server.LARGER_HEADER_BYTES] = HEADER_MAX_BYTES
         self._guard.install(self.app)
         for part in self._parts:
             self.app.add_routes(part.routes)

@@ -2,7 +2,8 @@
 
 aiohttp logs each malformed request with a traceback and with what the client sent, and its response
 repeats those bytes and names the versions of Python and aiohttp. Middleware can't change that,
-because such a request never reaches the application. This server answers 400 and counts instead.
+because such a request never reaches the application. This server answers 400 and counts instead,
+or 431 if the headers are too large.
 """
 
 import asyncio
@@ -10,26 +11,42 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
+from http import HTTPStatus
 
 from aiohttp import web
-from aiohttp.http_exceptions import HttpProcessingError
+from aiohttp.http_exceptions import BadHttpMessage, HttpProcessingError, LineTooLong
 
 from sidecar.telemetry import status_port
 from sidecar.telemetry.series import INVALID_REQUESTS
 
+HEADER_BYTES = 8 * 1024  # of one header, unless a port has its own limit
+HEADERS_MAX = 128
+HEAD_BYTES = HEADERS_MAX * HEADER_BYTES  # of all headers, also on a port with its own limit
+LARGER_HEADER_BYTES = web.AppKey("header_bytes", int)  # the limit of one application
+
 _Handle = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _CLIENT_ERRORS = (HttpProcessingError, web.RequestPayloadError)
-_BAD_REQUEST = (
-    b"HTTP/1.1 400 Bad Request\r\nServer: epochgate\r\nContent-Type: text/plain\r\n"
-    b"Content-Length: 12\r\nConnection: close\r\n\r\nBad Request\n"
-)
+_BAD_REQUEST = "Bad Request\n"
+_TOO_LARGE = HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
 
 
 class _RequestHandler(web.RequestHandler):
     """Serves one connection."""
 
-    __slots__ = ()
+    __slots__ = ("_received_bytes",)
+
+    def __init__(
+        self, server: web.Server, loop: asyncio.AbstractEventLoop, header_bytes: int
+    ) -> None:
+        super().__init__(
+            server,
+            loop=loop,
+            access_log=None,  # type: ignore[arg-type] # documented, but the type forbids it
+            max_field_size=header_bytes,
+            max_headers=HEADERS_MAX,
+        )
+        self._received_bytes = 0  # since the last response
 
     def handle_error(
         self,
@@ -48,12 +65,39 @@ class _RequestHandler(web.RequestHandler):
         if not isinstance(exc, _CLIENT_ERRORS):
             return super().handle_error(request, status, exc, message)
         INVALID_REQUESTS.add()
-        response = web.Response(status=400, text="Bad Request\n", headers={"Server": "epochgate"})
+        is_large = self._is_about_size_of_headers(exc)
+        status, text = (_TOO_LARGE, self._limits_text()) if is_large else (400, _BAD_REQUEST)
+        response = web.Response(status=status, text=text, headers={"Server": "epochgate"})
         response.force_close()
         return response
 
+    def _is_about_size_of_headers(self, error: BaseException) -> bool:
+        if isinstance(error, LineTooLong):  # the request line has another limit
+            return bool(error.args[1] == self.max_field_size)
+        return isinstance(error, BadHttpMessage) and error.message == "Too many headers received"
+
+    def _limits_text(self) -> str:
+        return (
+            f"The headers of this request are too large. A header may have "
+            f"{self.max_field_size // 1024} KiB, and a request {HEADERS_MAX} headers with "
+            f"{HEAD_BYTES // 1024} KiB in all. If cookies are the cause, delete those of this "
+            "site, or let the proxy in front of it remove them.\n"
+        )
+
+    async def finish_response(
+        self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
+    ) -> tuple[web.StreamResponse, bool]:
+        """Send the rest of a response."""
+        self._received_bytes = 0
+        return await super().finish_response(request, resp, start_time)
+
     def data_received(self, data: bytes) -> None:
         """Parse what the client has sent."""
+        self._received_bytes += len(data)
+        # aiohttp has no limit for the sum. Ports that accept larger headers get no large bodies.
+        if self.max_field_size > HEADER_BYTES and self._received_bytes > HEAD_BYTES:
+            self._refuse(_TOO_LARGE, self._limits_text())
+            return
         try:
             super().data_received(data)
         except ValueError:  # the parser passes on what the library for URLs raises
@@ -66,10 +110,16 @@ class _RequestHandler(web.RequestHandler):
         except ValueError:  # the host or the port of an absolute target is read only now
             self._refuse()
 
-    def _refuse(self) -> None:
+    def _refuse(
+        self, status: HTTPStatus = HTTPStatus.BAD_REQUEST, text: str = _BAD_REQUEST
+    ) -> None:
         INVALID_REQUESTS.add()
         if self.transport is not None:
-            self.transport.write(_BAD_REQUEST)
+            self.transport.write(
+                f"HTTP/1.1 {status.value} {status.phrase}\r\nServer: epochgate\r\n"
+                f"Content-Type: text/plain\r\nContent-Length: {len(text)}\r\n"
+                f"Connection: close\r\n\r\n{text}".encode()
+            )
         self.force_close()
 
     def log_exception(self, *args: object, **kwargs: object) -> None:
@@ -81,13 +131,14 @@ class _RequestHandler(web.RequestHandler):
 class _Site(web.BaseSite):
     """Serves the connections of one listening socket."""
 
-    __slots__ = ("_sock",)
+    __slots__ = ("_header_bytes", "_sock")
 
     def __init__(
         self, runner: web.AppRunner, sock: socket.socket, tls: ssl.SSLContext | None
     ) -> None:
         super().__init__(runner, ssl_context=tls)
         self._sock = sock
+        self._header_bytes = runner.app.get(LARGER_HEADER_BYTES, HEADER_BYTES)
 
     @property
     def name(self) -> str:
@@ -100,13 +151,10 @@ class _Site(web.BaseSite):
         loop, server = asyncio.get_running_loop(), self._runner.server
         assert server is not None
         self._server = await loop.create_server(
-            lambda: _handler(server, loop), sock=self._sock, ssl=self._ssl_context
+            lambda: _RequestHandler(server, loop, self._header_bytes),
+            sock=self._sock,
+            ssl=self._ssl_context,
         )
-
-
-def _handler(server: web.Server, loop: asyncio.AbstractEventLoop) -> _RequestHandler:
-    # aiohttp documents None for "no access log", but its type forbids it.
-    return _RequestHandler(server, loop=loop, access_log=None)  # type: ignore[arg-type]
 
 
 async def _check_expectation(handle: _Handle, request: web.BaseRequest) -> web.StreamResponse:

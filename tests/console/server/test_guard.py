@@ -109,6 +109,24 @@ async def test_the_form_starts_a_session_and_leads_to_the_address_that_was_asked
         assert await served.status(API, prolonged) == 401
 
 
+async def test_the_large_cookies_of_a_sign_in_proxy_are_accepted():
+    async with serve(**WITH_TOKEN) as served:
+        _, session = await sign_in(served)
+        cookies = {"Cookie": f'a={"x" * 60_000}; b={{"c": 1}}; {session["Cookie"]}'}
+        for _ in range(20):  # on one connection, which gets more than the limit of one request
+            assert await served.status(API, cookies) == 200
+        many = {f"X-Group-{number}": "x" * 320 for number in range(100)}
+        assert await served.status(API, session | many) == 200
+
+
+@pytest.mark.parametrize(("count", "size"), [(1, 66_000), (200, 1), (17, 62_000)])
+async def test_headers_above_a_limit_get_431_with_the_cause(count, size):
+    lines = "".join(f"X-{number}: {'s' * size}\r\n" for number in range(count))
+    async with serve() as served, served.raw(f"GET / HTTP/1.1\r\n{lines}\r\n") as reader:
+        assert b" 431 " in await reader.readuntil(b"\r\n\r\n")
+        assert b"too large. A header may have 64 KiB" in await reader.readline()
+
+
 @pytest.mark.parametrize("change", [{"ahead_ms": SESSION_S * 1000}, {"token": "the-next-token"}])
 async def test_a_session_and_its_stream_end_with_time_and_with_the_token(change):
     async with serve(**WITH_TOKEN) as served:
