@@ -28,6 +28,7 @@ class Scalar(msgspec.Struct, frozen=True, gc=False):  # four times as fast to cr
 
     text: str | None
     origin: str
+    is_quoted: bool = False  # also true for a block of text
 
 
 @dataclass(frozen=True, slots=True)
@@ -149,9 +150,9 @@ class _TreeBuilder:
         if self._values > VALUES_MAX:
             _refuse(yaml_limits.too_many(VALUES_MAX), origin)
         if type(event) is yaml.ScalarEvent:
-            return Scalar(
-                None if event.value in _NULLS and not event.style else event.value, origin
-            )
+            is_quoted = bool(event.style)
+            text = None if event.value in _NULLS and not is_quoted else event.value
+            return Scalar(text, origin, is_quoted)
         if len(self._steps) >= yaml_limits.DEPTH_MAX:
             _refuse(yaml_limits.TOO_DEEP, origin)
         self._steps.append("")

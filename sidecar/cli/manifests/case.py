@@ -7,12 +7,13 @@ Rules:
   contain values that no sidecar would see.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import Any, get_args
+from typing import Any, cast, get_args
 
-from sidecar.cli.manifests import schema_parts
+from sidecar.cli.manifests import case_body, schema_parts
 from sidecar.cli.manifests.manifest import ManifestReader
 from sidecar.cli.manifests.server import SERVERS
 from sidecar.cli.manifests.value_types import (
@@ -30,8 +31,10 @@ from sidecar.cli.manifests.value_types import (
 )
 from sidecar.config.as_written import spellings
 from sidecar.config.yaml_document import Node, Scalar, Table
+from sidecar.core.decision.partial_halts import PARTIAL_KINDS
 from sidecar.core.instant import WallMs
 from sidecar.core.lease.lease import Freshness
+from sidecar.core.objects.halt import Scope
 from sidecar.core.reason import BY_CODE
 from sidecar.core.request.head import Header
 from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
@@ -47,6 +50,7 @@ PEERS_MAX = 100
 _SEQ_MAX = 2**53 - 1
 _SOME_DECISION = f"{'0' * 16}-1"
 _ATTRIBUTES = ("model", "tenant", "agent")
+_SCOPE = {"type": "string", "pattern": f"^({'|'.join(PARTIAL_KINDS)}):[!-+\\--~][ -+\\--~]*$"}
 
 
 class _GivenReader(ManifestReader):
@@ -93,6 +97,10 @@ def _request(reader: _GivenReader, node: Node, path: str) -> Mapping[str, object
         assert isinstance(node, Table)
         problem = "cannot be combined with a query in path"
         reader.add_problem(node.items["query"].origin, f"{path}.query", problem)
+    if "form" in values:
+        if "body" in values:
+            reader.add_problem(node.origin, f"{path}.form", "cannot be combined with body")
+        values["body"] = values.pop("form")
     return values
 
 
@@ -126,6 +134,19 @@ def _parent(reader: _GivenReader, node: Node, path: str) -> ParentClaim:
         return FALSE_CLAIM
     decision_id = reader.defaults.parent.decision_id or _SOME_DECISION
     return ParentClaim(**{"kind": "permit", "decision_id": decision_id, **values})
+
+
+def _halts(reader: ManifestReader, node: Node, path: str) -> tuple[Scope, ...]:
+    scopes = []
+    for item, where in [(node, path)] if isinstance(node, Scalar) else reader.items(node, path):
+        written = reader.text(item, where)
+        if written is not None and re.fullmatch(_SCOPE["pattern"], written):
+            kind, _, value = written.partition(":")
+            scopes.append(Scope(kind=cast("Any", kind), value=value))
+        elif written is not None:
+            valid = ", ".join(f"{kind}:NAME" for kind in PARTIAL_KINDS)
+            reader.add_problem(item.origin, where, f"{written!r} must be one of {valid}")
+    return tuple(scopes)
 
 
 def _lease(reader: ManifestReader, node: Node, path: str) -> object:
@@ -195,11 +216,8 @@ _REQUEST = mapping(
         ),
         "tenant": _attribute("tenant", "Value of the declared header for the tenant."),
         "agent": _attribute("agent", "Value of the declared header for the agent."),
-        "body": mapping(
-            lambda model: model,
-            {"model": _text()},
-            about="Body of the request, for policies that read the model from it.",
-        ).signed_as("body_model"),
+        "body": case_body.BODY,
+        "form": case_body.FORM,
         "parent": ValueType(
             {
                 "anyOf": [{"type": "string"}, _PARENT.schema],
@@ -238,6 +256,13 @@ GIVEN = mapping(
             {"type": "string", "description": "Time of the request, as in RFC 3339."}, _time
         ).signed_as("wall"),
         "request": replace(_REQUEST, read=_request),
+        "halts": ValueType(
+            {
+                "anyOf": [_SCOPE, {"type": "array", "items": _SCOPE}],
+                "description": "Scopes of the halts in force, such as model:big or tool:wipe.",
+            },
+            _halts,
+        ),
         "epoch": _EPOCH,
         "lease": ValueType({"anyOf": [spellings.word_schema(LEASES), _LEASE.schema]}, _lease),
         "workload": mapping(

@@ -142,7 +142,7 @@ def _measure(
         compiled = policy.parse(compiled.raw, fixture.workload)
     scope = {
         "decide": decide, "snapshot": fixture.snapshot(compiled, routes),
-        "head": fixture.head_under(compiled), "now": fixture.now,
+        "head": fixture.head_under(compiled, routes), "now": fixture.now,
     }  # fmt: skip
     # CPU time of this thread, because other processes on the machine distort it less.
     timer = timeit.Timer("decide(snapshot, head, now)", timer=time.thread_time, globals=scope)

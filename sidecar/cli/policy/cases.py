@@ -30,6 +30,7 @@ from sidecar.core.rules.policy import Policy, Rule
 from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.replay.fixture import Fixture
 from sidecar.file_kind import FileKind
+from sidecar.proxy.http1.request_parser import BODILESS
 
 FORWARDED = "permit or exempt"
 _HANDSHAKE = ((b"connection", b"upgrade"), (b"upgrade", b"websocket"))
@@ -171,6 +172,8 @@ def _operation_cases(
         fixture = replace(defaults, method=method, path=operation.example_path, query="")
         if method == WEBSOCKET:
             fixture = replace(fixture, method="GET", headers=defaults.headers + _HANDSHAKE)
+        if fixture.method.encode() in BODILESS:
+            fixture = replace(fixture, body=None)
         yield Case(f"{source}: {method} {operation.path}", fixture, expected)
 
 
@@ -238,7 +241,7 @@ def decide_fixture(compiled: Policy, table: RouteTable, fixture: Fixture) -> Dec
         compiled = _compile_for(compiled.raw, fixture.workload)
     snapshot = fixture.snapshot(compiled, table)
     try:
-        head = fixture.head_under(compiled)
+        head = fixture.head_under(compiled, table)
     except ProtocolError as error:
         return Denial(error.reason, snapshot)
     return decide(snapshot, head, fixture.now)

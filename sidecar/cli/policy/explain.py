@@ -1,6 +1,7 @@
 """`epochgate policy explain`: show which rule decides a request, and the values that lead to it."""
 
 from collections.abc import Iterator, Mapping
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -8,7 +9,7 @@ import click
 
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.output import console
-from sidecar.cli.policy import cases, request
+from sidecar.cli.policy import cases, found_names, request
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.trace import Check, Outcome, Step, Trace, context_of, reason_without_rules
 from sidecar.core.decision.problem import of_special_path
@@ -25,6 +26,9 @@ Example:
       --method POST --path /v1/completions -H 'x-tenant: acme'
   epochgate policy explain policy.yaml --routes routes.yaml \\
       -f cases.yaml --case chat -o json
+  epochgate policy explain policy.yaml --routes routes.yaml \\
+      --method POST --path /v1/completions \\
+      --set 'request.body={"model": "big"}' --set halts=model:big
 """
 
 
@@ -44,7 +48,8 @@ def explain(file_: Path, table: Path, described: Mapping[str, Any], output: str)
 
     The command shows which rule of POLICY decides, and which condition or validation of the rule is
     decisive. For each earlier rule, the command shows why the rule did not match. For each
-    expression, it shows the values of all parts, even if `&&` or `||` skipped a part.
+    expression, it shows the values of all parts, even if `&&` or `||` skipped a part. It also
+    shows which models and tools the policy finds in the request, or why they are unknown.
     """
     routes = request.read_routes(table)
     fixture = request.read_request(described, routes)
@@ -79,6 +84,7 @@ class Explanation:
         self._decision = decision
         self._fixture = fixture
         self.earlier = reason_without_rules(policy, routes, fixture, decision)
+        self._names = found_names.find(policy, routes, fixture)
         self.steps: list[Step] = []
         self._variables: dict[str, object] = {}
         if self.earlier:
@@ -100,7 +106,7 @@ class Explanation:
         console.print_text(
             f"{fixture.method} {fixture.target.decode()}: {_decision_line(self._decision)}"
         )
-        for line in self._reasons():
+        for line in (*self._reasons(), *self._names.lines()):
             console.print_text(f"  {line}")
         if not self.steps:
             return
@@ -131,6 +137,7 @@ class Explanation:
             "clause": decision.clause,
             "message": decision.message,
             "because": list(self._reasons()),
+            "invocation": asdict(self._names),
             "variables": self._variables,
             "rules": [_step(step) for step in self.steps],
         }
@@ -162,7 +169,9 @@ def _check_agreement(steps: list[Step], decision: Expected) -> None:
     permitted = last is not None and last.permits
     clause = last.clause if last is not None else None
     failed = last is not None and last.outcome is Outcome.FAILED
-    reason = Reason.POLICY_INVALID if failed else Reason.POLICY_DENY
+    # An expression that fails on an unknown model or tool is an ordinary denial.
+    is_invalid = failed and decision.reason != Reason.POLICY_DENY.code
+    reason = Reason.POLICY_INVALID if is_invalid else Reason.POLICY_DENY
     if rule is None and any(step.checks[-1].what == "upgrade" for step in steps):
         reason = Reason.UPGRADE_UNSUPPORTED
     explained = (rule, clause, None if permitted else reason.code)

@@ -15,6 +15,7 @@ from sidecar.cli.policy.expression_values import Part
 from sidecar.core import canonical
 from sidecar.core.decision.gate import TWO_MODELS, check_partial_halts, closed_reason, runs_of
 from sidecar.core.decision.problem import of_unrouted_path
+from sidecar.core.reason import Reason
 from sidecar.core.rules import clauses
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.evaluation_context import GETTERS, EvaluationContext, Getter
@@ -196,11 +197,13 @@ class Trace:
 def context_of(policy: Policy, routes: RouteTable, fixture: Fixture) -> EvaluationContext:
     """Return the context in which the expressions of a policy are evaluated for a request."""
     snapshot = fixture.snapshot(policy, routes)
-    head = fixture.head_under(policy)
-    return EvaluationContext(
+    head = fixture.head_under(policy, routes)
+    context = EvaluationContext(
         head, routes, snapshot.lease, snapshot.epoch, fixture.workload, fixture.now,
         parent=snapshot.parent_id(head),
     )  # fmt: skip
+    context.sources = policy.sources
+    return context
 
 
 def reason_without_rules(
@@ -221,12 +224,16 @@ def reason_without_rules(
         special = of_unrouted_path(routes, fixture.head.path)
         hint = "" if special is None else f": {special.detail}"
         return f"no route matches the path, so the policy was not evaluated{hint}"
-    snapshot, head = fixture.snapshot(policy, routes), fixture.head_under(policy)
-    budgets = snapshot.partial_halts
-    runs = runs_of(snapshot, route, head, fixture.now)
-    if budgets is not None and check_partial_halts(snapshot, budgets, route, head, runs):
+    snapshot, head = fixture.snapshot(policy, routes), fixture.head_under(policy, routes)
+    limits = snapshot.partial_halts
+    runs = None if limits is None else runs_of(snapshot, route, head, fixture.now)
+    if limits is not None and check_partial_halts(snapshot, limits, route, head, runs):
         problem = "the budgets of the policy do not list the model or tenant of the request"
-        found = budgets.check_request(policy.sources, routes, route, head, runs)
+        if decision.reason == Reason.HALT_SCOPED.code:
+            problem = "a halt applies to the request"
+        elif limits.served_tools is not None:
+            problem = problem.replace("model or tenant", "model, tool or tenant")
+        found = limits.check_request(policy.sources, routes, route, head, runs)
         return f"{problem}: {found.message}" if found and found.message else problem
     orphaned = None if policy.parent is None else policy.parent.denial_reason(fixture.head.parent)
     if orphaned is not None:

@@ -4,20 +4,19 @@ The result of a test case does not depend on the time of the test run: without `
 the beginning of 2026. The lease has no valid signature and is never written or sent.
 """
 
-import json
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from sidecar.core.decision import partial_halts
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.lease.lease import Freshness, Lease
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects import beat, epoch
-from sidecar.core.objects.halt import NO_HALTS
+from sidecar.core.objects import beat, epoch, halt
 from sidecar.core.objects.trust import LogHead, Mark, TrustRef
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.core.request.head import Header, RequestHead
+from sidecar.core.request.head import Header, RequestHead, has_header
 from sidecar.core.request.parent_decision import NO_CLAIM, ParentClaim
 from sidecar.core.rules import policy_body
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
@@ -28,6 +27,14 @@ from sidecar.explain.replay import written_request
 _BOOT = BootNs(NS_PER_MS * policy_body.DURATION_MAX_MS)  # time since the machine was started
 _NEW_YEAR = WallMs(int(datetime(2026, 1, 1, tzinfo=UTC).timestamp()) * 1000)
 _ZERO = "0" * 64
+_CONTENT_TYPE = b"content-type"
+
+
+class Body(NamedTuple):
+    """The body of a request. A `content_type` replaces the header of that name."""
+
+    data: bytes
+    content_type: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +44,8 @@ class Fixture:
     Attributes:
         query: The query of the target, unless `path` contains it.
         parent: The parent decision.
-        body_model: The model in the body, for policies that read it. Empty: the body names no
-            certain model. None: there is no body.
+        body: The body. None: the test case does not say what it contains, if there is one.
+        halts: The scopes of the halts in force.
         headers: The headers, with names in lower case.
         attributes: The headers for model, tenant and agent, as (attribute, header).
         wall: The wall clock.
@@ -51,7 +58,8 @@ class Fixture:
     query: str = ""
     host: str = ""
     parent: ParentClaim = NO_CLAIM
-    body_model: str | None = None
+    body: Body | None = None
+    halts: tuple[halt.Scope, ...] = ()
     headers: tuple[Header, ...] = ()
     attributes: tuple[tuple[str, Header], ...] = ()
     wall: WallMs = _NEW_YEAR
@@ -79,7 +87,8 @@ class Fixture:
         """
         head = written_request.request_head(self.method.encode(), self.target, self._lines)
         head.parent = self.parent
-        head.has_body = head.has_body or self.body_model is not None
+        if self.body is not None:
+            head.has_body = bool(self.body.data)
         return head
 
     @property
@@ -91,7 +100,11 @@ class Fixture:
     @property
     def _lines(self) -> tuple[Header, ...]:
         host = ((b"host", self.host.encode()),) if self.host else ()
-        return (*host, *self.headers, *(line for _, line in self.attributes))
+        headers = self.headers
+        if self.body is not None and self.body.content_type:
+            others = (line for line in headers if line[0] != _CONTENT_TYPE)
+            headers = (*others, (_CONTENT_TYPE, self.body.content_type))
+        return (*host, *headers, *(line for _, line in self.attributes))
 
     @property
     def refusal(self) -> Reason | None:
@@ -102,12 +115,23 @@ class Fixture:
             return error.reason
         return None
 
-    def head_under(self, policy: Policy) -> RequestHead:
-        """Return the head, with the model from the body if the policy reads it."""
-        head = self.head
-        if policy.sources.max_bytes and self.body_model is not None:
-            fields = (("model", json.dumps(self.body_model).encode()),) if self.body_model else ()
-            head.invocation = policy.sources.combine(head, (fields,), is_form=False)
+    def head_under(self, policy: Policy, table: RouteTable) -> RequestHead:
+        """Return the head, with what the policy reads from the body.
+
+        Without a Content-Type, the body counts as JSON. A body that the test case does not describe
+        names nothing, and does not contradict a header that the policy believes.
+        """
+        head, sources, header = self.head, policy.sources, table.model_header
+        if not (sources.max_bytes and head.has_body):
+            return head
+        is_believed = header and not sources.lists_sources and has_header(head.headers, header)
+        if self.body is None and is_believed:
+            head.invocation = sources.combine(head, (), is_form=False)
+            return head
+        typed = self.head
+        if not has_header(typed.headers, _CONTENT_TYPE):
+            typed.headers += ((_CONTENT_TYPE, b"application/json"),)
+        head.invocation = sources.read(typed, b"{}" if self.body is None else self.body.data)
         return head
 
     @property
@@ -122,7 +146,7 @@ class Fixture:
             epoch=epoch.Epoch(_ZERO, self._epoch(policy, table)),
             policy=policy,
             routes=table,
-            partial_halts=partial_halts.compile_halts(NO_HALTS, None, policy, None),
+            partial_halts=partial_halts.compile_halts(_orders(self), None, policy, None),
         )
 
     def make_lease(self) -> Lease:
@@ -153,6 +177,18 @@ class Fixture:
             audit=epoch.Audit(max_checkpoint_age_ms=0, max_unacked_ms=0, overflow="contain"),
             halts_sha256=_ZERO, gov_log=_LOG, reason="",
         )  # fmt: skip
+
+
+def _orders(fixture: Fixture) -> halt.OrderSet:
+    bodies = (
+        halt.OrderBody(
+            type=halt.TYPE, domain=fixture.domain, halt_id=f"{seq:016x}", seq=seq, action="halt",
+            scope=scope, challenge=None, clears=None, reason_code="", reason="",
+            issued_at=fixture.wall, requested_by="",
+        )
+        for seq, scope in enumerate(fixture.halts, 1)
+    )  # fmt: skip
+    return halt.OrderSet(tuple(halt.Order(f"{body.seq:064x}", body, b"") for body in bodies))
 
 
 def _beat(fixture: Fixture) -> beat.BeatBody:

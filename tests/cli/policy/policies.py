@@ -50,8 +50,8 @@ def rules(name: str) -> st.SearchStrategy[RuleBody]:
             st.sampled_from([("/a",), ("/b",), ("/*",), ("/a", "/b")]),
             st.sampled_from([(), (HeaderEquals(name="h", value="1"),)]),
             st.just("cut"),
-            listed(ConditionBody),
-            listed(ValidationBody) if action == "permit" else st.just(()),
+            conditions=listed(ConditionBody),
+            validations=listed(ValidationBody) if action == "permit" else st.just(()),
         )
     )
 

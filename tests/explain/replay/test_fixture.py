@@ -8,6 +8,7 @@ from sidecar.cli.manifests import case, manifest
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
 from sidecar.core.request.source_body import ModelBody
+from sidecar.core.request.sources import Sources
 from sidecar.core.rules import routes
 from sidecar.core.rules.evaluation_context import GETTERS, EvaluationContext
 from sidecar.core.rules.policy import DENY_ALL, TYPE, Policy
@@ -39,6 +40,7 @@ def facts(text: str) -> dict[str, object]:
     known = EvaluationContext(
         start.head, TABLE, snapshot.lease, snapshot.epoch, start.workload, start.now
     )
+    known.sources = Sources(tools="none")
     return {name: ask(known) for name, ask in GETTERS.items()}
 
 
@@ -59,6 +61,7 @@ workload: {service: s, region: r, instance: i}
     assert found == {
         "request.method": "POST", "request.path": "/v1/x", "request.query": "a=1",
         "request.host": "h.example", "request.model": "m", "request.tenant": "t",
+        "request.tool": "", "request.rpcMethod": "",
         "request.agent": "a", "epoch.seq": 7, "epoch.age": 90 * NS_PER_S, "epoch.domain": "d",
         "lease.age": NS_PER_S // 4, "lease.remaining": 2 * NS_PER_S, "lease.quorum": 2,
         "lease.anchor": "nonce", "workload.service": "s", "workload.region": "r",
@@ -130,6 +133,6 @@ def test_a_parent_can_have_any_verdict(text: str, found: ParentClaim) -> None:
 def test_the_body_counts_only_if_the_policy_reads_it() -> None:
     reading = PolicyBody(type=TYPE, name="p", rules=(), model=ModelBody(max_bytes=1))
     start = read("request: {body: {model: small}}")
-    assert start.head_under(Policy(reading, b"")).model == b"small"
-    assert start.head_under(DENY_ALL).model is None
-    assert read("request: {path: /}").head_under(Policy(reading, b"")).model is None
+    assert start.head_under(Policy(reading, b""), TABLE).invocation.models == (b"small",)
+    assert start.head_under(DENY_ALL, TABLE).invocation is None
+    assert read("request: {path: /}").head_under(Policy(reading, b""), TABLE).invocation is None
