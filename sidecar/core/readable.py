@@ -59,18 +59,16 @@ _POLICY_PATHS = (
     *(("model", key) for key in _MODEL_KEYS), ("tools",), ("budgets", "tools"),
     ("rules", "*", "runs"), ("rules", "*", "stream_timeout_ms"),
 )  # fmt: skip
+_SOURCES = "policies with sources of models, tools, runs or streamTimeout"
 FEATURES = (
     SERVICE_ENTRIES, KEY_HOLDERS, TRANSIENT_DRILLS, COMPACTIONS, TOOL_HALTS,
-    *(
-        Feature("policies with sources of models, tools, runs or streamTimeout", "0.5.0",
-                policy_body.TYPE, variant + path)
-        for variant in ((), ("rollout", "otherwise")) for path in _POLICY_PATHS
-    ),
+    *(Feature(_SOURCES, "0.5.0", policy_body.TYPE, path) for path in _POLICY_PATHS),
     *(
         Feature("routes that name their models", "0.5.0", routes.TYPE, ("routes", "*", key))
         for key in ("models", "only_model")
     ),
 )  # fmt: skip
+_OTHER_VARIANT = ("rollout", "otherwise")  # a policy within a policy
 
 
 def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -> list[Feature]:
@@ -87,7 +85,8 @@ def features_in(objects: Iterable[bytes], known: Sequence[Feature] = FEATURES) -
         value = canonical.parse(raw, len(raw)) if possible else None
         for feature in possible:
             is_of_type = isinstance(value, Mapping) and value["_type"] == feature.object_type
-            if is_of_type and _has_path(value, feature.path):
+            paths = (feature.path, _OTHER_VARIANT + feature.path)
+            if is_of_type and any(_has_path(value, path) for path in paths):
                 used.setdefault(feature.name, feature)
     return list(used.values())
 

@@ -32,6 +32,19 @@ def test_a_feature_can_be_a_field_of_any_rule_of_a_policy():
 
 
 @pytest.mark.parametrize(
+    ("fields", "count"),
+    [
+        ({"model": {"max_bytes": 1}}, 0),
+        ({"model": "none"}, 1),
+        ({"model": {"sources": []}, "tools": "none"}, 1),
+        ({"rollout": {"otherwise": {"rules": [{"runs": "nothing"}]}}}, 1),
+    ],
+)
+def test_new_fields_and_values_are_found_in_both_variants_of_a_policy(fields, count):
+    assert len(readable.features_in([canonical.encode({"_type": policy.TYPE, **fields})])) == count
+
+
+@pytest.mark.parametrize(
     ("build", "can_read"),
     [
         ("0.1.0", False), ("0.2.0", True), ("0.10.0", True), ("1.0.0+vendor.3", True),

@@ -253,7 +253,7 @@ async def test_the_model_is_read_from_a_whole_body(adapter):
         read_models(servers.world, partial_halts=PartialHalts(models=frozenset({b"halted"})))
         for body, verdict in ((GOOD, "permit"), (HALTED, "EG902"), (large, "EG902")):
             assert (await servers.ask(adapter, Request(headers=JSON, body=body))).verdict == verdict
-        assert servers.world.recorder.decisions[-1][1].model == b"halted"
+        assert servers.world.recorder.decisions[-1][1].invocation.models == (b"halted",)
 
 
 @pytest.mark.parametrize("sends", ["part", "nothing"])
@@ -272,7 +272,7 @@ async def test_a_request_without_its_whole_body_is_denied_with_advice(adapter, s
         head = servers.world.recorder.decisions[0][1]
     assert reply.verdict == "EG204"
     assert advice in reply.problem["detail"]
-    assert head.model == b""
+    assert head.invocation.models == ()
     assert b"content-length" not in dict(head.removed), "it is not the length of the client's body"
 
 

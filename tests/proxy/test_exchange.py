@@ -7,16 +7,19 @@ from typing import Any
 
 import pytest
 
+from sidecar.core import canonical
 from sidecar.core.decision.gate import Permit
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.reason import Reason
+from sidecar.core.rules import policy
 from sidecar.core.rules.policy import DENY_ALL
 from sidecar.proxy.upstream.connection import UpstreamConnection
 from tests.builders import make_epoch, make_trust
 from tests.compiled import replaces_a_method
 from tests.proxy.streams import CHAT, STREAM_HEAD, streaming
+from tests.proxy.test_model import republish
 from tests.proxy.world import HOUR_MS, OK, Received, World, decision_id, request, running
 
 TO_JSON = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
@@ -568,6 +571,21 @@ async def test_a_stalled_stream_is_cut() -> None:
         assert b"EG022" in await client.chunk()
         assert await client.ended() == b""
         assert world.observer.ends == [("failed", Reason.UPSTREAM_TIMEOUT, 200)]
+
+
+async def test_a_rule_can_permit_a_longer_silence() -> None:
+    async with running(stream_ms=1000) as world:
+        body = canonical.parse(world.base.policy.raw, policy.MAX_BYTES)
+        body["rules"] = [{**body["rules"][-1], "paths": ["/**"], "stream_timeout_ms": 2000}]
+        republish(world, policy=policy.parse(canonical.encode(body)))
+        client, _ = await streaming(world)
+        assert await client.chunk() == b"data: 1\n\n"
+        world.clock.move(1500)
+        [connection] = world.server._connections
+        connection.tick(world.clock())
+        assert world.observer.ends == []
+        world.clock.move(500)
+        assert b"EG022" in await client.chunk()
 
 
 async def test_a_slow_upstream_does_not_cause_a_408_for_the_client() -> None:

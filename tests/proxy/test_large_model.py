@@ -159,7 +159,9 @@ async def test_the_model_is_unknown_if_there_is_no_space_for_the_body(
         response = await world.ask(raw)
         assert response.status == 200
         assert world.service.received[0].body == body
-        problems = {head.model_problem for _, head, _ in world.recorder.decisions if head}
+        problems = {
+            head.invocation.model_problem for _, head, _ in world.recorder.decisions if head
+        }
         assert problems == {request_body_files.NoSpace.LIMIT.value}
 
 

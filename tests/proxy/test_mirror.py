@@ -86,7 +86,7 @@ async def test_the_model_is_read_from_the_body():
         await world.ask(
             request(headers="content-type: application/json\r\n", body=b'{"model":"m"}')
         )
-        assert world.recorder.decisions[0][1].model == b"m"
+        assert world.recorder.decisions[0][1].invocation.models == (b"m",)
 
 
 async def test_the_answer_does_not_wait_for_a_large_body_which_is_then_read_to_its_end():

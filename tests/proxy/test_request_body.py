@@ -8,8 +8,9 @@ import pytest
 
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.request import sources
 from sidecar.core.request.head import Header, RequestHead
-from sidecar.core.request.model_in_body import Problem
+from sidecar.core.request.source_body import ModelBody
 from sidecar.proxy.http1.body_decoder import BodyLimits
 from sidecar.proxy.http1.request_parser import ParsedRequest
 from sidecar.proxy.request_body import TURN_BYTES, RequestBody
@@ -49,8 +50,13 @@ def take(body: RequestBody, received: Received) -> bytes:
     return body.read(received)  # type: ignore[arg-type]
 
 
-def read(body: RequestBody, received: Received, max_bytes: int = 100) -> bytes | None:
-    return body.read_model(received, max_bytes)  # type: ignore[arg-type]
+def reading(max_bytes=100):
+    return sources.Sources(ModelBody(max_bytes=max_bytes))
+
+
+def read(body, received, max_bytes=100, files=None):
+    found = body.read_invocation(received, reading(max_bytes), files)
+    return found and b"".join(found.models)
 
 
 def at(boot: int) -> Now:
@@ -151,7 +157,7 @@ async def resumed(received: Received) -> None:
 
 
 async def read_large(body: RequestBody, received: Received, files: BodyFiles) -> bytes:
-    while (found := body.read_model(received, 100, files)) is None:  # type: ignore[arg-type]
+    while (found := read(body, received, 100, files)) is None:
         if body.paused:
             await resumed(received)
     return found
@@ -182,7 +188,7 @@ async def test_a_body_from_a_file_has_the_same_framing(tmp_path: Path, chunked: 
 async def test_one_turn_searches_a_limited_part_of_the_body() -> None:
     """Otherwise a large body would delay all other requests."""
     body, received = intake(len(LARGE)), Received(LARGE)
-    body.read_model(received, len(LARGE))  # type: ignore[arg-type]
+    read(body, received, len(LARGE))
     assert len(received.buffer) == len(LARGE) - TURN_BYTES
 
 
@@ -192,9 +198,9 @@ async def test_a_client_is_paused_while_the_disk_is_slow(tmp_path: Path) -> None
     files.run(go_on.wait, lambda _: None)
     try:
         while not body.paused:
-            assert body.read_model(received, 100, files) is None  # type: ignore[arg-type]
+            assert read(body, received, 100, files) is None
         left = len(received.buffer)
-        assert body.read_model(received, 100, files) is None  # type: ignore[arg-type]
+        assert read(body, received, 100, files) is None
         assert len(received.buffer) == left > 0
         assert not received.resumed.is_set()
     finally:
@@ -209,7 +215,7 @@ async def test_a_discarded_body_frees_its_file(tmp_path: Path) -> None:
     body, received = intake(len(LARGE) + 1), Received(LARGE)
     files = BodyFiles(tmp_path, 2**30, 0)
     while received.buffer:
-        assert body.read_model(received, 100, files) is None  # type: ignore[arg-type]
+        assert read(body, received, 100, files) is None
         if body.paused:
             await resumed(received)
     assert files.taken_bytes > 0
@@ -220,16 +226,20 @@ async def test_a_discarded_body_frees_its_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("headers", "sent", "problem"),
     [
-        ((), GOOD, Problem.TYPE),
-        ((*HEAD.headers, (b"content-encoding", b"br")), GOOD, Problem.ENCODED),
-        (HEAD.headers, b'{"model": 12}', Problem.VALUE),
-        (HEAD.headers, GOOD + b" " * 100, NoSpace.MEMORY),
+        ((), GOOD, sources.WRONG_TYPE),
+        ((*HEAD.headers, (b"content-encoding", b"br")), GOOD, sources.COMPRESSED),
+        (
+            HEAD.headers,
+            b'{"model": 12}',
+            'the "model" of the body is not a string of visible ASCII characters',
+        ),
+        (HEAD.headers, GOOD + b" " * 100, NoSpace.MEMORY.value),
     ],
-    ids=lambda value: getattr(value, "name", ""),
+    ids=["type", "encoded", "value", "memory"],
 )
-async def test_the_request_head_tells_why_the_model_is_unknown(
-    headers: tuple[Header, ...], sent: bytes, problem: Problem | NoSpace
+async def test_the_result_tells_why_the_model_is_unknown(
+    headers: tuple[Header, ...], sent: bytes, problem: str
 ) -> None:
     head = RequestHead(b"POST", b"/x", b"/x", headers)
-    assert read(intake(len(sent), head=head), Received(sent)) == b""
-    assert head.model_problem == problem.value
+    found = intake(len(sent), head=head).read_invocation(Received(sent), reading())
+    assert (found.models, found.model_problem) == ((), problem)

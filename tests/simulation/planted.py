@@ -252,11 +252,11 @@ HALTS = (
         (halt.open_order, "else CLEAR_ROLES", "else (*CLEAR_ROLES, Role.HALT)"),
     ], "I4", {"thief": "halt", "theft_every_ms": 400}),
     Planted("scoped_orders_ignored", "Partial halts are ignored.", [
-        (PartialHalts.check_request, "if route in self.routes:\n        return Reason.HALT_SCOPED",
+        (PartialHalts.check_request, "if route.name in self.routes:\n        return _HALTED",
          "return None"),
     ], "W", SCOPED),
     Planted("scoped_orders_stop_all", "Partial halts stop everything.", [
-        (PartialHalts.check_request, "if route in self.routes:", "if True:"),
+        (PartialHalts.check_request, "if route.name in self.routes:", "if True:"),
     ], "W", SCOPED),
     Planted("instance_not_meant", "A sidecar ignores halts of its instance.", [
         (partial_halts.halt_reason, 'scope.value in ("", instance) or not instance',

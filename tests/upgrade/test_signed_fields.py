@@ -40,4 +40,5 @@ def test_the_new_fields_of_a_signed_object_are_its_features(object_type, earlier
     new = paths - max(old_objects, key=lambda old: len(old & paths))
     outermost = {path for path in new if not any(path[:end] in new for end in range(len(path)))}
     unreadable = [one for one in FEATURES if not can_read(releases.VERSIONS[earlier.name], one)]
-    assert outermost == {one.path for one in unreadable if one.object_type == object_type}
+    listed = {one.path for one in unreadable if one.object_type == object_type}
+    assert outermost == {path for path in listed if not path[-1].startswith("=")}

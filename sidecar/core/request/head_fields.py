@@ -5,7 +5,6 @@ As for bodies, a value counts only if every server would read the same one.
 
 import re
 from collections.abc import Sequence
-from urllib.parse import unquote_to_bytes
 
 from msgspec import UNSET
 
@@ -16,7 +15,9 @@ from sidecar.core.request.source_body import SourceBody
 Found = tuple[tuple[SourceBody, bytes], ...]
 
 _NAME = "{model}"
+_PARAMETERS_MAX = 128
 _PARAMETERS = re.compile(rb"[&;]")  # some servers split a query at semicolons, too
+_ESCAPE = re.compile(rb"%([0-9A-Fa-f]{2})")
 _UNUSUAL_PATH = re.compile(rb"[%;\\]|//|/\.\.?(?:/|\Z)")  # servers decode or normalise these
 
 
@@ -73,9 +74,11 @@ class HeadFields:
 
     def _read_query(self, query: bytes) -> Found:
         found = []
+        if query.count(b"&") >= _PARAMETERS_MAX:
+            raise UnreadableError(f"the query has more than {_PARAMETERS_MAX} parameters")
         for parameter in _PARAMETERS.split(query):
             written, _, value = parameter.partition(b"=")
-            key = unquote_to_bytes(written.replace(b"+", b" "))
+            key = _unescaped(written.replace(b"+", b" "))
             source = self._parameters.get(
                 key.partition(b"[")[0].partition(b"\0")[0].strip().lower()
             )
@@ -83,13 +86,17 @@ class HeadFields:
                 continue
             if written != str(source.query).encode() or b";" in query or b"+" in value:
                 raise UnreadableError(f"servers read {source.query} in this query differently")
-            found.append((source, unquote_to_bytes(value)))
+            found.append((source, _unescaped(value)))
         return tuple(found)
 
 
 def unclear_header(name: bytes) -> str:
     """Return the problem of a header that is present but has no single value."""
     return f"the header {name.decode()} occurs twice, or its value is not a single name"
+
+
+def _unescaped(text: bytes) -> bytes:
+    return _ESCAPE.sub(lambda match: bytes([int(match[1], 16)]), text)
 
 
 def _path_pattern(template: str) -> re.Pattern[bytes]:

@@ -85,7 +85,6 @@ class Sources:
     )  # fmt: skip
 
     def __init__(self, model: ModelDeclaration = UNSET, tools: ToolsDeclaration = UNSET) -> None:
-        self._declared = (model, tools)
         self.runs_models, self.runs_tools = model != "none", tools != "none"
         self.reads_model = isinstance(model, ModelBody)
         self.reads_calls = isinstance(tools, ToolsBody)
@@ -103,6 +102,9 @@ class Sources:
         if isinstance(tools, ToolsBody):
             self.max_bytes = max(self.max_bytes, tools.max_bytes)
             keys += [key for key in (field_values.METHOD, field_values.TOOL) if key not in keys]
+        self._declared = (
+            sources, self.lists_sources, self._separator, self._any_type, self.reads_calls,
+        )  # fmt: skip
         self._head = HeadFields(sources)
         self._json = JsonFields(keys, has_batches=self.reads_calls) if keys else None
         self._known: dict[tuple[object, ...], Invocation] = {}

@@ -12,6 +12,7 @@ from sidecar.core.decision.gate import Gate
 from sidecar.core.rules import audit_policy, policy
 from tests import builders
 from tests.audit import journals
+from tests.invocations import reading, with_model
 
 KEY, OTHER_KEY = journals.DIGEST_KEY, bytes(32)
 
@@ -26,10 +27,16 @@ def _permit():
 PERMIT = _permit()
 
 
-def request(*callers, observed=None, **changes):
+def request(*callers, observed=None, model=None, **changes):
     """Return a permit and its head, with one header line for each caller."""
     headers = tuple((b"x-user", name.encode()) for name in callers)
-    return replace(PERMIT, observed=observed), replace(journals.HEAD, headers=headers, **changes)
+    permit, head = (
+        replace(PERMIT, observed=observed),
+        replace(journals.HEAD, headers=headers, **changes),
+    )
+    if model is None:
+        return permit, head
+    return replace(permit, snapshot=reading(permit.snapshot)), with_model(head, model)
 
 
 def run(folder, requests, key=KEY, *, at_ms=0, names_key=True, segment_bytes=1 << 20):

@@ -9,8 +9,10 @@ from sidecar.core.rules import clauses, routes
 from sidecar.core.rules.policy import PolicyVerdict
 from tests import builders
 from tests.audit.journals import BOOT, DENIAL, HEAD, make_permit, make_snapshot
+from tests.invocations import reading, with_model
 
 PERMIT = make_permit(make_snapshot())
+READING = replace(PERMIT, snapshot=reading(PERMIT.snapshot))
 
 
 def test_the_address_of_a_client_is_an_annotation(journal, recorder):
@@ -42,7 +44,7 @@ def test_permits_and_denials_name_the_requested_model(journal, recorder):
     by_header = routes.parse(builders.routes_bytes(attributes={"model": "x-m"}))
     in_header = replace(DENIAL, snapshot=replace(PERMIT.snapshot, routes=by_header))
     for decision, head in (
-        (PERMIT, replace(HEAD, model=b"a")),
+        (READING, with_model(HEAD, b"a")),
         (DENIAL, replace(HEAD, path=b"/v2/models/a/infer")),
         (in_header, replace(HEAD, headers=((b"x-m", b"a"),))),
     ):
@@ -51,7 +53,7 @@ def test_permits_and_denials_name_the_requested_model(journal, recorder):
 
 def test_the_model_can_be_left_out(journal, recorder):
     silent = Recorder(journal, BOOT, "pod", print, print, bytes(32), records_model=False)
-    assert annotations_of(journal, silent, PERMIT, replace(HEAD, model=b"a")) == {}
+    assert annotations_of(journal, silent, READING, with_model(HEAD, b"a")) == {}
     without_paths = replace(PERMIT.snapshot.profile, omits_paths=True)
     denial = replace(DENIAL, snapshot=replace(PERMIT.snapshot, profile=without_paths))
     assert annotations_of(journal, recorder, denial, replace(HEAD, path=b"/v1/models/ada")) == {}

@@ -36,6 +36,7 @@ from sidecar.core.rules.profile import BASELINE, Profile
 from sidecar.core.rules.routes import RouteTable
 from tests import clauses
 from tests.builders import make_beat, make_epoch, make_trust, routes_bytes
+from tests.invocations import reading, with_model
 
 TRUST = make_trust()
 EPOCH = make_epoch(TRUST)
@@ -609,21 +610,21 @@ TELLING = routes.parse(routes_bytes(attributes={"model": "x-model"}))
 def test_a_request_whose_header_and_body_name_two_models_is_denied(
     said: bytes, body: bytes | None, routes: RouteTable, reason: Reason | None
 ) -> None:
-    asked = replace(head(), headers=((b"x-model", said),), model=body)
-    decision = decide(replace(OPEN, routes=routes), asked, NOW)
+    asked = with_model(replace(head(), headers=((b"x-model", said),)), body)
+    decision = decide(reading(replace(OPEN, routes=routes)), asked, NOW)
     assert (decision.reason if isinstance(decision, Denial) else None) is reason
-    watched = decide(replace(WATCHING, routes=routes), asked, NOW)
+    watched = decide(reading(replace(WATCHING, routes=routes)), asked, NOW)
     assert isinstance(watched, Permit)
     assert watched.observed is reason
 
 
 def test_a_halt_applies_if_header_or_body_names_its_model() -> None:
     for said, body in ((b"m", b"halted"), (b"halted", b"m")):
-        asked = replace(head(), headers=((b"x-model", said),), model=body)
+        asked = with_model(replace(head(), headers=((b"x-model", said),)), body)
         halted = replace(
             WATCHING, routes=TELLING, partial_halts=PartialHalts(models=frozenset({b"halted"}))
         )
-        decision = decide(halted, asked, NOW)
+        decision = decide(reading(halted), asked, NOW)
         assert isinstance(decision, Denial)
         assert decision.reason is Reason.HALT_SCOPED
 

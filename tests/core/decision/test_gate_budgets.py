@@ -19,6 +19,7 @@ from tests import builders
 from tests.core.decision.test_gate import LEASE, NOW, OPEN
 from tests.core.decision.test_gate_parent import DESCENDED
 from tests.core.decision.test_partial_halts import halts
+from tests.invocations import FROM_BODY, with_model
 
 TRUST = builders.make_trust()
 TABLE = routes.parse(builders.routes_bytes(attributes={"model": "x-model", "tenant": "x-tenant"}))
@@ -83,11 +84,11 @@ def test_a_request_without_a_body_names_no_model(table: routes.RouteTable) -> No
 def test_attack_on_a_budget_with_a_body_whose_model_is_unclear() -> None:
     for snapshot in (make_snapshot(**SMALL), make_snapshot(**SMALL, **READ)):
         assert reason(snapshot, asked()) is Reason.POLICY_DENY
-        assert reason(snapshot, replace(asked(), model=b"")) is Reason.POLICY_DENY
-        assert reason(snapshot, replace(asked(), model=b"big")) is Reason.POLICY_DENY
+        assert reason(snapshot, with_model(asked(), b"")) is Reason.POLICY_DENY
+        assert reason(snapshot, with_model(asked(), b"big")) is Reason.POLICY_DENY
         assert reason(snapshot, asked("GET", x_model="big")) is Reason.POLICY_DENY
         assert reason(snapshot, asked("GET", x_model="small,big")) is Reason.POLICY_DENY
-        assert reason(snapshot, replace(asked(), model=b"small")) is None
+    assert reason(snapshot, with_model(asked(), b"small")) is None
 
 
 def test_a_halted_model_affects_get_requests_unless_the_body_names_models() -> None:
@@ -149,28 +150,28 @@ def test_only_a_halt_cuts_an_exchange_over_an_observed_budget() -> None:
         (asked(), "the model can't be determined: there is no header x-model"),
         (asked(x_model="a,b"), "the model can't be determined: the header x-model occurs twice"),
         (
-            replace(asked(), model=b""),
-            "the model can't be determined: the body does not name a model",
+            with_model(asked(), b""),
+            "the model can't be determined: the body is no JSON object with a key",
         ),
         (
-            replace(asked(), model=b"", model_problem="the body is compressed"),
+            replace(asked(), invocation=FROM_BODY.unknown("the body is compressed")),
             "the model can't be determined: the body is compressed",
         ),
         (
-            replace(asked(x_model="small"), model=b"big"),
+            with_model(asked(x_model="small"), b"big"),
             "the model can't be determined: the header and the body do not name the same model",
         ),
         (asked(x_model="big"), "the policy does not serve this model"),
     ],
 )
 def test_the_message_for_the_client_explains_the_budget(head: RequestHead, says: str) -> None:
-    found = decide(make_snapshot(**SMALL), head, NOW)
+    found = decide(make_snapshot(**SMALL, **(READ if head.invocation else {})), head, NOW)
     assert isinstance(found, Denial)
     assert found.message.startswith(says)
 
 
 def test_the_message_for_the_client_mentions_two_different_models() -> None:
-    found = decide(make_snapshot(), replace(asked(x_model="small"), model=b"big"), NOW)
+    found = decide(make_snapshot(**READ), with_model(asked(x_model="small"), b"big"), NOW)
     assert isinstance(found, Denial)
     assert found.message.endswith("the header and the body name two models")
 

@@ -20,10 +20,11 @@ from sidecar.core.rules.policy import DENY_ALL
 from sidecar.core.rules.routes import RouteTable
 from tests import builders
 from tests.core.decision.test_gate import NOW, OPEN
+from tests.invocations import FROM_BODY, reading, with_model
 
 TRUST = builders.make_trust()
 HALT = builders.make_order(TRUST)
-KINDS = ("global", "service", "route", "model", "tenant", "instance", "drill")
+KINDS = ("global", "service", "route", "model", "tool", "tenant", "instance", "drill")
 Headers = tuple[tuple[bytes, bytes], ...]
 
 
@@ -44,6 +45,7 @@ def table(**attributes: str) -> RouteTable:
 
 TABLE = table(model="x-model", tenant="x-tenant")
 BARE = routes.parse(builders.ROUTES)
+ROUTE = BARE.routes[0]
 
 
 def head(*headers: tuple[bytes, bytes]) -> RequestHead:
@@ -53,7 +55,8 @@ def head(*headers: tuple[bytes, bytes]) -> RequestHead:
 def forbidden(
     found: PartialHalts | None, *headers: tuple[bytes, bytes], table: RouteTable = TABLE
 ) -> Reason | None:
-    return None if found is None else found.check_request(table, "api", head(*headers))
+    objection = found and found.check_request(DENY_ALL.sources, table, ROUTE, head(*headers))
+    return objection and objection.reason
 
 
 def compile_for(*scopes: tuple[str, str], tenants: tuple[str, ...] = ()) -> PartialHalts | None:
@@ -144,7 +147,6 @@ def test_a_halted_route_denies_only_its_own_requests() -> None:
     [
         ((b"other",), None),
         ((b"acme2",), None),
-        ((b"ACME",), None),  # byte for byte: another name
         ((b"acme",), Reason.HALT_SCOPED),
         ((), Reason.HALT_SCOPED),
         ((b"",), Reason.HALT_SCOPED),
@@ -160,6 +162,11 @@ def test_only_a_request_with_a_clearly_different_value_passes(
 ) -> None:
     found = forbidden(compile_for((kind, "acme")), *((name, value) for value in values))
     assert found is reason
+
+
+def test_letter_case_makes_another_tenant_but_not_another_model():
+    assert forbidden(compile_for(("tenant", "acme")), (b"x-tenant", b"ACME")) is None
+    assert forbidden(compile_for(("model", "acme")), (b"x-model", b"ACME")) is Reason.HALT_SCOPED
 
 
 @pytest.mark.parametrize(
@@ -204,8 +211,8 @@ def test_a_halted_model_is_found_in_header_and_body(
 ) -> None:
     found = compile_for(("model", "acme"))
     assert found is not None
-    asked = replace(head(*headers), model=body)
-    assert found.check_request(where, "api", asked) is reason
+    objection = found.check_request(FROM_BODY, where, ROUTE, with_model(head(*headers), body))
+    assert (objection and objection.reason) is reason
 
 
 def test_a_halted_model_does_not_require_a_tenant() -> None:
@@ -351,7 +358,9 @@ def is_halted(
 ) -> bool:
     """Return whether a halt matches a request, by a second and simpler implementation."""
     if not value:
-        return kind in ("route", "model", "tenant")
+        return kind in partial_halts.PARTIAL_KINDS
+    if kind == "tool":
+        return True  # the policy does not say where a request names its tool
     if kind == "model" and body == value.encode():
         return True
     if kind == "route":
@@ -372,7 +381,10 @@ def test_a_halted_request_is_never_permitted(
         partial_halts=partial_halts.compile_halts(known, None, DENY_ALL, None),
     )
     held = [halt_reason(one.body.scope, "chat", "chat-1") for one in known.active]
-    decision = decide(snapshot, replace(head(*headers), model=body), NOW)
+    if body is None:
+        decision = decide(snapshot, head(*headers), NOW)
+    else:
+        decision = decide(reading(snapshot), with_model(head(*headers), body), NOW)
     assert not isinstance(decision, Exempt)
     if any(is_halted(kind, value, where, headers, body) for kind, value in given_scopes):
         assert isinstance(decision, Denial) or any(held)
@@ -382,7 +394,7 @@ def test_a_halted_request_is_never_permitted(
         assert (where.model_header, body) not in headers
     elif isinstance(decision, Denial):
         assert decision.reason is Reason.HALT_SCOPED
-        assert {kind for kind, _ in given_scopes} & {"route", "model", "tenant"}
+        assert {kind for kind, _ in given_scopes} & set(partial_halts.PARTIAL_KINDS)
 
 
 @given(lines, tables)

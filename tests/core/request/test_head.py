@@ -5,10 +5,9 @@ import pytest
 from sidecar.core.request.head import (
     Header,
     RequestHead,
-    has_model_conflict,
-    model_of,
     single_value,
 )
+from tests.invocations import FROM_BODY, with_model
 
 
 def test_a_head_has_the_received_bytes() -> None:
@@ -79,6 +78,6 @@ def test_the_model_is_known_only_if_header_and_body_agree(
     model: bytes,
     differ: object,
 ) -> None:
-    head = RequestHead(b"POST", b"/", b"/", headers, body)
-    assert model_of(head, name) == model
-    assert has_model_conflict(head, name) is differ
+    head = with_model(RequestHead(b"POST", b"/", b"/", headers), body)
+    assert b"".join(FROM_BODY.resolve(head, name).models) == model
+    assert FROM_BODY.has_conflict(head, name) is differ

@@ -11,11 +11,13 @@ from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.lease.lease import Lease
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.request.head import RequestHead
+from sidecar.core.request.sources import Sources
 from sidecar.core.rules import evaluation_context as facts
 from sidecar.core.rules import routes
 from sidecar.core.rules.evaluation_context import EvaluationContext, Headers, Workload
 from sidecar.core.rules.expression import DECLARED, EvaluationError
 from tests import builders
+from tests.invocations import FROM_BODY, with_model
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)
@@ -57,8 +59,10 @@ KINDS = {"string": str, "int": int, "duration": int, "timestamp": int, "map": He
 
 def test_every_declared_name_has_a_getter_with_a_value_of_its_type() -> None:
     assert facts.GETTERS.keys() == DECLARED.keys()
+    context = known()
+    context.sources = Sources(tools="none")
     for name, kind in DECLARED.items():
-        assert type(value(name)) is KINDS[kind.kind], name
+        assert type(value(name, context)) is KINDS[kind.kind], name
 
 
 @pytest.mark.parametrize(
@@ -120,7 +124,9 @@ def test_an_attribute_needs_exactly_one_header_line(kind: str) -> None:
 
 def test_the_model_is_known_only_if_header_and_body_agree() -> None:
     def told(body: bytes, *lines: tuple[str, str]) -> object:
-        return value("request.model", known(replace(head("/v1/chat", *lines), model=body)))
+        context = known(with_model(head("/v1/chat", *lines), body))
+        context.sources = FROM_BODY
+        return value("request.model", context)
 
     assert told(b"m") == "m"
     assert told(b"m", ("x-model", "m")) == "m"

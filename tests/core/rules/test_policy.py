@@ -454,7 +454,7 @@ def test_any_value_in_a_rule_is_valid_or_a_protocol_error(key: str, value: Json)
 
 
 def test_a_policy_limits_how_much_of_a_body_is_read() -> None:
-    assert policy.parse(raw()).model_max_bytes == 0
-    assert policy.parse(raw(model={"max_bytes": 1024})).model_max_bytes == 1024
+    assert policy.parse(raw()).sources.max_bytes == 0
+    assert policy.parse(raw(model={"max_bytes": 1024})).sources.max_bytes == 1024
     for wrong in ({}, {"max_bytes": 0}, {"max_bytes": 2**20 + 1}, {"max_bytes": 1, "min": 1}):
         assert outcome(raw(model=wrong)) is Reason.POLICY_INVALID
