@@ -154,6 +154,9 @@ class FormScanner:
             )
         if b"multipart/" in headers.get(b"content-type", b"").lower():
             raise UnreadableError("a part of the form is a multipart message itself")
+        encoding = headers.get(b"content-transfer-encoding", b"binary").lower()
+        if encoding not in _UNENCODED:
+            raise UnreadableError("a part of the form is encoded with a Content-Transfer-Encoding")
         name = disposition[1] or disposition[2]
         self._wanted = wanted = self._names.get(name)
         self._value, self._size = b"", 0
@@ -164,13 +167,7 @@ class FormScanner:
         if wanted in self._found:
             raise UnreadableError(f"the form has the field `{wanted}` twice")
         text_type = _TEXT_TYPE.fullmatch(headers.get(b"content-type", b"text/plain"))
-        encoding = headers.get(b"content-transfer-encoding", b"binary").lower()
-        if (
-            disposition[3]
-            or text_type is None
-            or encoding not in _UNENCODED
-            or not _VALUE_HEADERS.issuperset(headers)
-        ):
+        if disposition[3] or text_type is None or not _VALUE_HEADERS.issuperset(headers):
             raise UnreadableError(
                 f"the field `{wanted}` of the form is a file, or is not plain text in UTF-8"
             )

@@ -64,7 +64,7 @@ def read(body, content_type=TYPE):
         form(file(rb'filename="a \"b\"; c\\.wav"'), part()),
         form(file('filename="%22grüße%22; 音.wav"'.encode()), part()),
         form(file(b'filename="surname=x.wav"'), part()),
-        form(file(b'filename=""', b"QQ==", b"Content-Transfer-Encoding: base64"), part()),
+        form(file(b'filename=""', b"\xff", b"Content-Transfer-Encoding: binary"), part()),
     ],
 )
 def test_what_clients_send_is_read(body):
@@ -163,7 +163,8 @@ OTHER = part(value=b"big")
         (form(part(b'"model"; filename=""')), "is a file"),
         (form(part(b"model", b"a", b"Content-Type: application/octet-stream")), "is a file"),
         (form(part(b"model", b"a", b"Content-Type: text/plain; charset=utf-7")), "plain text"),
-        (form(part(b"model", b"a", b"Content-Transfer-Encoding: base64")), "plain text"),
+        (form(part(b"model", b"a", b"Content-Transfer-Encoding: base64")), "is encoded"),
+        (form(part(b"x", b"=", b"Content-Transfer-Encoding: quoted-printable")), "is encoded"),
         (form(part(b"model", b"a", b"Content-Encoding: gzip")), "plain text"),
         (form(part(b"model", b"\xc3\xa4", b"Content-Transfer-Encoding: 7bit")), "plain text"),
         (form(part(b"model", b"\xc3\xa4", b"Content-Type: text/plain;charset=us-ascii")), "plain"),
