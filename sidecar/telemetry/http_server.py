@@ -43,6 +43,7 @@ class _RequestHandler(web.RequestHandler):
             server,
             loop=loop,
             access_log=None,  # type: ignore[arg-type] # documented, but the type forbids it
+            auto_decompress=False,  # a few bytes of zstd could take 128 MiB for each connection
             max_field_size=header_bytes,
             max_headers=HEADERS_MAX,
         )

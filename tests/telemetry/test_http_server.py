@@ -1,6 +1,7 @@
 """The server of the status port and the public port, with malformed requests from a real socket."""
 
 import asyncio
+import gzip
 import re
 import socket
 from types import SimpleNamespace
@@ -46,7 +47,6 @@ UPLOAD = b"POST /size HTTP/1.1\r\nHost: a\r\n"
         b"GET / HTTP/1.1\r\nAuthorization: secret\x01\r\n\r\n",
         b"GET /" + b"secret" * 2000 + b" HTTP/1.1\r\n\r\n",
         UPLOAD + b"Transfer-Encoding: chunked\r\n\r\nsecret\r\n",
-        UPLOAD + b"Content-Encoding: gzip\r\nContent-Length: 6\r\n\r\nsecret",
         b"GET http://[secret/ HTTP/1.1\r\nHost: a\r\n\r\n",
         b"GET http://a:secret/ HTTP/1.1\r\nHost: a\r\n\r\n",
         b"GET http://xn--secret-/ HTTP/1.1\r\nHost: a\r\n\r\n",
@@ -55,7 +55,7 @@ UPLOAD = b"POST /size HTTP/1.1\r\nHost: a\r\n"
         b"GET /absent HTTP/1.1\r\nHost: a\r\nExpect: \xffsecret\r\n\r\n",
     ],
     ids=[
-        "control character", "TLS", "header", "long target", "chunk size", "compression",
+        "control character", "TLS", "header", "long target", "chunk size",
         "address", "port", "host name", "tunnel", "expectation", "expectation that is no text",
     ],
 )  # fmt: skip
@@ -72,6 +72,14 @@ async def test_a_malformed_request_gets_a_plain_400_and_is_counted_but_not_logge
     assert b"secret" not in head
     assert caplog.records == []
     assert INVALID_REQUESTS.values[()] == before + 1
+
+
+async def test_a_body_is_never_decompressed(connection):
+    reader, writer = connection
+    body = gzip.compress(bytes(100_000))
+    writer.write(UPLOAD + b"Content-Encoding: gzip\r\nConnection: close\r\n")
+    writer.write(b"Content-Length: %d\r\n\r\n%b" % (len(body), body))
+    assert (await asyncio.wait_for(reader.read(), 5)).endswith(b"\r\n\r\n%d" % len(body))
 
 
 async def test_a_client_that_disconnects_during_its_upload_is_not_logged(connection, caplog):
