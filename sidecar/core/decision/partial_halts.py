@@ -117,9 +117,10 @@ class PartialHalts:
     ) -> Objection | None:
         found = sources.resolve(head, header)
         names, problem = found.models, found.model_problem
+        halted = _with_last_parts(self.models, sources.separator)
         if listed is not None and listed.only is not None:
             # The signed name may be out of date, so a request for a halted name is denied as well.
-            if any(_is_covered(self.models, name, sources.spelling) for name in names):
+            if any(_is_covered(halted, name, sources.spelling) for name in names):
                 return _HALTED
             names, problem = (listed.only,), ""
         elif listed is None and sources.only_listed:
@@ -133,7 +134,7 @@ class PartialHalts:
             if self.models and not is_harmless:
                 return _unknown("model", no_place(header), Reason.HALT_SCOPED)
             return None
-        return _check_names(self.models, self.served_models, listed, sources.spelling, names)
+        return _check_names(halted, self.served_models, listed, sources.spelling, names)
 
     def _check_tools(self, found: Invocation) -> Objection | None:
         if found.call_problem:
@@ -244,6 +245,17 @@ def _check_names(
     if are_others_served and (listed is None or running <= listed.named_by(served, spelling)):
         return None
     return Objection(Reason.POLICY_DENY, "the policy does not serve this model")
+
+
+@lru_cache(maxsize=8)
+def _with_last_parts(halted: frozenset[bytes], separator: str) -> frozenset[bytes]:
+    """Return the halted names, and the last part of each one that the service would split.
+
+    The names of a request are split, so a halt of BASE:ADAPTER would otherwise match none of them.
+    """
+    if not separator:
+        return halted
+    return halted | {name.rpartition(separator.encode())[2].strip() or name for name in halted}
 
 
 def _is_covered(halted: frozenset[bytes], name: bytes, spelling: Spelling) -> bool:

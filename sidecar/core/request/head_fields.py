@@ -74,7 +74,7 @@ class HeadFields:
 
     def _read_query(self, query: bytes) -> Found:
         found = []
-        if query.count(b"&") >= _PARAMETERS_MAX:
+        if query.count(b"&") + query.count(b";") >= _PARAMETERS_MAX:
             raise UnreadableError(f"the query has more than {_PARAMETERS_MAX} parameters")
         for parameter in _PARAMETERS.split(query):
             written, _, value = parameter.partition(b"=")

@@ -51,8 +51,10 @@ EXACT = Spelling()
 
 
 def loose(name: bytes) -> bytes:
-    """Return a name in lower case and without a default tag."""
+    """Return a name in lower case, without a default tag, and without spaces around a colon."""
     name = name.lower().rstrip(b"/")
+    if b" " in name:  # some services trim a tag before they read it
+        name = b":".join(part.strip() for part in name.split(b":"))
     while name.endswith(_DEFAULT_TAGS):
         name = name.rpartition(b":")[0]
     return name

@@ -43,6 +43,7 @@ JSON_TYPE = re.compile(
 )
 WRONG_TYPE = "the Content-Type of the body does not say JSON in UTF-8"
 COMPRESSED = "the body is compressed"
+COMPRESSED_FORM = "the form is compressed, which servers handle in different ways"
 NOT_READ = "the body was not read under the present policy"
 NO_KEY = 'the body is no JSON object with a key "model"'
 NO_NAME = "the request names no model; if it runs none, its rule needs `runs: nothing`"
@@ -75,13 +76,14 @@ class Sources:
         runs_models: False if the policy says that the service runs no model.
         runs_tools: False if the policy says that the service runs no tool.
         only_listed: Whether names count only on a route that lists its models.
+        separator: The character at which the service splits a name, or an empty string.
         spelling: What the service ignores in the name of a model.
     """
 
     __slots__ = (
-        "_any_type", "_by_key", "_declared", "_head", "_json", "_known", "_separator",
-        "lists_sources", "max_bytes", "only_listed", "reads_calls", "reads_model", "runs_models",
-        "runs_tools", "spelling",
+        "_any_type", "_by_key", "_declared", "_head", "_json", "_known", "lists_sources",
+        "max_bytes", "only_listed", "reads_calls", "reads_model", "runs_models", "runs_tools",
+        "separator", "spelling",
     )  # fmt: skip
 
     def __init__(self, model: ModelDeclaration = UNSET, tools: ToolsDeclaration = UNSET) -> None:
@@ -89,12 +91,12 @@ class Sources:
         self.reads_model = isinstance(model, ModelBody)
         self.reads_calls = isinstance(tools, ToolsBody)
         self.lists_sources = self.only_listed = self._any_type = False
-        self.spelling, self._separator, self.max_bytes = EXACT, "", 0
+        self.spelling, self.separator, self.max_bytes = EXACT, "", 0
         sources: tuple[SourceBody, ...] = ()
         if isinstance(model, ModelBody):
             sources = model.sources or _FIRST_FORM
             self.lists_sources, self.only_listed = bool(model.sources), bool(model.only_listed)
-            self._any_type, self._separator = bool(model.any_content_type), model.separator or ""
+            self._any_type, self.separator = bool(model.any_content_type), model.separator or ""
             self.spelling = Spelling.of(model.spelling)
             self.max_bytes = model.max_bytes if any(one.body for one in sources) else 0
         self._by_key = {one.body: one for one in sources if one.body is not UNSET}
@@ -103,7 +105,7 @@ class Sources:
             self.max_bytes = max(self.max_bytes, tools.max_bytes)
             keys += [key for key in (field_values.METHOD, field_values.TOOL) if key not in keys]
         self._declared = (
-            sources, self.lists_sources, self._separator, self._any_type, self.reads_calls,
+            sources, self.lists_sources, self.separator, self._any_type, self.reads_calls,
         )  # fmt: skip
         self._head = HeadFields(sources)
         self._json = JsonFields(keys, has_batches=self.reads_calls) if keys else None
@@ -150,8 +152,11 @@ class Sources:
                 raise UnreadableError(COMPRESSED)
             decompressor = Decompressor(coding)
         kind = single_value(lines, b"content-type") or b""
-        if self.lists_sources and kind.lower().startswith(b"multipart/"):
-            return FormScanner(self._by_key, kind), decompressor
+        if self.lists_sources and any(b"multipart/" in line[1].lower() for line in lines):
+            # A service that does not decompress would find a form in the comment of a gzip header.
+            if decompressor is not None and not decompressor.is_identity:
+                raise UnreadableError(COMPRESSED_FORM)
+            return FormScanner(self._by_key, kind), None
         # Other text than UTF-8 is no valid JSON for the scanner, unless a charset redefines it.
         is_read_anyway = self._any_type and not any(b"charset" in line[1].lower() for line in lines)
         if is_read_anyway or JSON_TYPE.fullmatch(kind) or (self._any_type and _is_utf8(kind)):
@@ -206,7 +211,7 @@ class Sources:
             if key in self._by_key:
                 value = raw.decode("latin-1") if is_form else field_values.json_value(raw)
                 found.append((self._by_key[key], value))
-        return field_values.models_of(found, self._separator)
+        return field_values.models_of(found, self.separator)
 
     # For the decision.
 

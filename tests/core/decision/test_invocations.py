@@ -150,6 +150,8 @@ SMALL = {"model": "small"}
         ((SMALL, "/v1/chat?%6dodel=small"), {}, "differently"),
         ((SMALL, "/v1/chat?model[]=small"), {}, "differently"),
         ((SMALL, "/v1/chat?" + "a&" * 200), {}, "more than 128"),
+        ((SMALL, "/v1/chat?" + "a;" * 200), {}, "more than 128"),
+        ((gzip.compress(form(b"small")),), FORM | {"content_encoding": "gzip"}, "is compressed"),
         ((SMALL, "/v1/named/a/small:generate"), {}, "no source of the policy matches"),
         ((SMALL, "/v1/Named/o:generate"), {}, "no source of the policy matches"),
         ((SMALL | {"extra": {"base": ""}},), {}, "can choose another model"),
@@ -177,6 +179,7 @@ def test_an_unknown_model_is_denied_only_by_halts_and_budgets(request_, headers,
         ("application/x-www-form-urlencoded", None),
         ("text/plain; charset=UTF-8", None),
         ("application/json; charset=utf-7", HALTED),
+        ('multipart/form-data; boundary=b; a=","', HALTED),
     ],
 )
 def test_a_service_can_read_json_of_any_content_type(kind, expected):
@@ -195,10 +198,18 @@ def test_without_a_list_a_halt_covers_the_usual_spellings(halted):
         gate(f"model:{halted}"),
         make_snapshot(model={"max_bytes": 99}, orders=halts(("model", halted))),
     ):
-        for name in (*SPELLINGS, "big:local", "big@sha256:ab", "big/"):
+        for name in (*SPELLINGS, "big:local", "big:latest: Local", "big@sha256:ab", "big/"):
             assert code(snapshot, {"model": name}) == HALTED, name
         for name in ("bigger", "abig", "big:8b", "big/small", "small"):
             assert code(snapshot, {"model": name}) is None, name
+
+
+@pytest.mark.parametrize("route", [{}, {"only_model": {"name": "small"}}])
+def test_a_halt_of_a_name_that_the_service_splits_stops_its_last_part(route):
+    snapshot = gate("model:small:adapter", model={"separator": ":"}, route=route)
+    assert code(snapshot, {"model": "small:adapter"}) == HALTED
+    assert code(snapshot, SMALL | {"fallbacks": "adapter"}) == HALTED
+    assert code(snapshot, SMALL) is None
 
 
 def test_models_of_different_owners_are_not_confused():

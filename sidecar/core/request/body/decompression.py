@@ -27,7 +27,11 @@ _TRAILING: Final = "the body has data after the end of its compressed stream"
 
 
 class Decompressor:
-    """Decompresses one body. After an `UnreadableError`, it must not be used again."""
+    """Decompresses one body. After an `UnreadableError`, it must not be used again.
+
+    Attributes:
+        is_identity: Whether the coding says that the body is not compressed.
+    """
 
     def __init__(self, content_encoding: bytes) -> None:
         coding = content_encoding.strip(b" \t").lower()
@@ -38,13 +42,13 @@ class Decompressor:
             self._stream = _Zstd()
         elif coding not in (b"identity", b""):
             raise UnreadableError("the body has a Content-Encoding other than gzip or zstd")
-        self._is_plain = self._stream is None
+        self.is_identity = self._stream is None
         self._total = 0
         self._credit = ALLOWANCE_BYTES
 
     def feed(self, data: bytes) -> Iterator[bytes]:
         """Yield what the next piece of the body holds. The caller must take all of it."""
-        if self._is_plain:
+        if self.is_identity:
             for at in range(0, len(data), PIECE_MAX_BYTES):
                 yield data[at : at + PIECE_MAX_BYTES]
             return
