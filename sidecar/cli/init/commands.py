@@ -12,7 +12,7 @@ from typing import TypeVar
 import click
 
 from sidecar.cli.cluster.release import NAMESPACE
-from sidecar.cli.init import compose, folder, helm, kubernetes, local, systemd
+from sidecar.cli.init import compose, folder, helm, kubernetes, local, models, systemd
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import IMAGE
 from sidecar.cli.local_fleet import processes
@@ -95,8 +95,9 @@ def init(  # noqa: PLR0913, one argument for each option
     """Create the keys and all files of a deployment in FOLDER, and print the next commands.
 
     On a terminal, the command asks for the domain, the peers, the services and what happens when an
-    audit log is full, unless options name them. It starts nothing and connects to nothing. In and
-    below FOLDER, other commands find the peers, the trust document and the keys by themselves.
+    audit log is full, unless options name them. It starts nothing. If --port names a single service
+    that runs on this machine, the command asks it for its models. In and below FOLDER, other
+    commands find the peers, the trust document and the keys by themselves.
     """
 
     def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
@@ -117,8 +118,9 @@ def init(  # noqa: PLR0913, one argument for each option
     )
     policy = policy or ask(f"Policy ({', '.join(READY_MADE)})", "openai", option_values.policy_name)
     usual_port = str(READY_MADE[policy].port)
-    port = port or ask("Port of the service", usual_port, option_values.address).port
-    upstream = Address(specs.HOST, port)
+    upstream = Address(
+        specs.HOST, port or ask("Port of the service", usual_port, option_values.address).port
+    )
     plan = Plan(
         target, domain, region, names, upstream, policy, urls, listen or specs.INBOUND, image
     )
@@ -133,6 +135,8 @@ def init(  # noqa: PLR0913, one argument for each option
         plan = _avoid_taken_ports(plan, may_move=listen is None)
     plan = replace(plan, when_full=when_full or ask(_WHEN_FULL_QUESTION, WHEN_FULL[0], _when_full))
     chosen = PLATFORMS[platform](plan)
+    is_named = port is not None or str(upstream.port) != usual_port
+    plan = models.find(plan, may_ask=is_named and chosen.runs_here and len(names) == 1)
     _write_completely(plan, chosen)
     _print_result(plan, chosen)
 
@@ -234,6 +238,7 @@ def _print_result(plan: Plan, platform: Platform) -> None:
     console.print_text(
         f"Created the domain {plan.domain} in {plan.folder}:", "",
         *(f"  {line}" for line in folder.describe_files(plan, platform)),
+        *([] if plan.models is None else ["", f"Models: {plan.models.describe()}"]),
         "", "Before production:", "",
         *(f"  - {step}" for step in folder.remaining_steps(plan, platform)),
         "", *folder.requirements(plan, platform),

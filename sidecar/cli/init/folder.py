@@ -5,6 +5,7 @@ import shlex
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.folder import Settings
 from sidecar.cli.http_client import local_url
+from sidecar.cli.init import models
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import redis_program, redis_requirements
 from sidecar.cli.scaffold import accounts, keys, policies
@@ -25,9 +26,11 @@ def write(plan: Plan, platform: Platform) -> None:
     roles = [*plan.authorities, *plan.sidecars] if platform.runs_here else plan.authorities[:1]
     if platform.runs_here:
         roles.append(plan.console(has_logs=set(plan.state_folders) <= set(platform.folders)))
+    copies = policies.files(plan.policy, plan.upstream)
     files = {
         **{role.file: role.manifest(plan.domain, role.spec) for role in roles},
-        **policies.files(plan.policy, plan.upstream),
+        **copies,
+        ROUTES_FILE: models.in_routes(plan, copies[ROUTES_FILE]),
         "peers/redis.conf": accounts.server_configuration(),
         accounts.ACL_FILE: accounts.acl_file(accounts.acl_rules(root, plan.domain)),
         accounts.SCRIPT_FILE: accounts.script(root, plan.domain),
@@ -106,6 +109,7 @@ def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
     steps = [
         "After the first epoch, hand over each folder in keys/offline and delete your copy.",
         "Set up alerts, because the epoch and the trust document expire in 365 days.",
+        *models.remaining_steps(plan),
     ]
     if plan.peers:
         steps.append(

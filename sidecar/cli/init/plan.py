@@ -6,6 +6,7 @@ from typing import Any
 
 from sidecar.cli.local_fleet import configuration
 from sidecar.cli.scaffold import accounts, keys, specs
+from sidecar.cli.scaffold.models.model_list import ModelList
 from sidecar.cli.scaffold.specs import HOST, INBOUND
 from sidecar.config.field import WHEN_FULL
 from sidecar.config.roles.console import DEFAULT_ADDRESS
@@ -54,6 +55,8 @@ class Plan:
         image: The container image of Epochgate.
         namespaces: The Kubernetes namespaces whose pods the Helm chart gives a gate.
         when_full: The value of `audit.whenFull`.
+        models: The models of the service, or why they are not listed; None if no list is needed.
+        needs_models: Whether names of models count only if the route table lists the models.
     """
 
     folder: Path
@@ -67,6 +70,8 @@ class Plan:
     image: str
     namespaces: tuple[str, ...] = ()
     when_full: str = WHEN_FULL[0]
+    models: ModelList | None = None
+    needs_models: bool = False
 
     @property
     def audit_choices(self) -> dict[str, str]:

@@ -15,6 +15,8 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import UNAVAILABLE, USAGE, CliError
 from sidecar.cli.output.next_command import CONTEXT_OPTION
 from sidecar.cli.scaffold import keys, option_values
+from sidecar.cli.scaffold.models import servers
+from sidecar.cli.scaffold.models.servers import NO_ANSWER
 from sidecar.cli.scaffold.policies import READY_MADE, ROUTES_FILE
 from sidecar.cli.up import (
     audit_pruning,
@@ -24,6 +26,8 @@ from sidecar.cli.up import (
     recognition,
     record,
     report,
+    route_models,
+    service_watch,
     web_console,
 )
 from sidecar.cli.up.gate import Gate
@@ -66,7 +70,8 @@ def up(
     The command runs three Redis peers, an authority, a sidecar and the web console until you press
     Ctrl-C. It keeps keys, halts, the audit log and your options in the folder .epochgate, and
     continues with them at the next start. In and below the current folder, other commands find this
-    gate by themselves.
+    gate by themselves. The command asks the service for its models and keeps them in the route
+    table, so that a halt stops a model under each of its names.
 
     All keys are in one folder, so use this gate for trials and development. It deletes its
     oldest audit records before the log reaches 8 GiB. For production, use `epochgate init`.
@@ -78,7 +83,9 @@ def up(
     last = record.load(folder)
     urls = option_values.peer_urls(peers) or last.peers
     server = None if urls else _embedded_server()
-    address, found = _find_service(service, last, has_policy=bool(policy or last.policy))
+    address, found, has_listened = _find_service(
+        service, last, has_policy=bool(policy or last.policy)
+    )
     if listen is not None and listen.port == address.port:
         raise CliError(f"--listen: port {listen.port} is the service's; choose another", USAGE)
     chosen = policy_choice.choose(folder, last, policy, found)
@@ -89,38 +96,52 @@ def up(
         gate_files.configure(folder, trust, urls, listen)
         if note := audit_pruning.enable_for_earlier_gate(folder, trust.domain):
             console.print_text(f"note: {note}", err=True)
-        policy_choice.write_files(folder, last, chosen, address, found)
         is_recognised = policy is None and (last.is_recognised if last.policy else bool(found))
         # With --policy, this policy also replaces one that the user has issued in the meantime.
         signed = ("", last.signed[1]) if policy and last.signed else last.signed
         now = Record(str(address), chosen, is_recognised, urls, signed, last.in_force)
         now.has_console = last.has_console if has_console is None else has_console
+        policy_choice.write_files(folder, last, now, found)
         now.save(folder)
         with contextlib.suppress(KeyboardInterrupt):
-            _run(folder, now, server, found)
+            _run(folder, now, server, found, has_listened=has_listened)
     console.print_text("", f"The gate has ended. Its keys and state are kept in {folder}.")
 
 
-def _run(folder: Path, now: Record, server: Path | None, found: str | None) -> None:
+def _run(
+    folder: Path, now: Record, server: Path | None, found: str | None, *, has_listened: bool
+) -> None:
     policy_file = context_folder.shorten(policy_choice.policy_file(folder, now.policy))
     files = loader.load(policy_file, loader.POLICY)[1], loader.load_routes(folder / ROUTES_FILE)
+    upstream = units.address(now.service)
+    reader, models = servers.reader_for(upstream, files[0]), NO_ANSWER
+    if reader is not None:
+        models = service_watch.read_models(reader, found, now.policy)
+        route_models.update_file(folder, now, models, reader.declared)
+    if note := policy_choice.note_on_earlier_copy(folder, now, files[0]):
+        console.print_text(f"note: {note}", err=True)
     embedded = "" if server is None else "the peers, "
     console.print_text(f"Starting {embedded}an authority and a sidecar ...", err=True)
     with children.supervised(folder / "logs") as started:
         gate = Gate(folder, now, started)
         if server is not None:
             gate.start_peers(server)
-        current = gate.start(files)
+        current = gate.start(files, loader.load_routes(folder / ROUTES_FILE))
         source = policy_file if current.plan.policy == files[0] else None
-        service = _describe_service(current.plan.routes, now.service, found)
+        service = report.Service(
+            _describe_service(gate.signed_routes, now.service, found),
+            reader and route_models.describe(gate.signed_routes, now.service, models),
+            route_models.first_name(gate.signed_routes, now.service),
+        )
         # The console starts last, so that it does not delay the gate.
-        upstream = units.address(now.service)
         console_url = web_console.start(folder, started, upstream) if now.has_console else None
         report.print_summary(
             gate.url, service, current, source, folder,
             status_url=gate.status_url, console_url=console_url,
         )  # fmt: skip
-        gate.watch()
+        watch = service_watch.ServiceWatch(folder, now, gate, reader, models)
+        watch.start(found, has_listened=has_listened)
+        gate.watch(watch.on_state)
 
 
 def _describe_service(signed_routes: bytes, address: str, found: str | None) -> str:
@@ -155,21 +176,21 @@ def _embedded_server() -> Path:
 
 def _find_service(
     given: Address | None, last: Record, *, has_policy: bool
-) -> tuple[Address, str | None]:
-    """Return the address of the service, and the policy that fits it."""
+) -> tuple[Address, str | None, bool]:
+    """Return the address of the service, the policy that fits it, and whether it listens."""
     if given is None and not last.service:
         raise click.UsageError("give the port of your service, as in: epochgate up 8000")
     given = given or units.address(last.service)
     candidates = [Address(host, given.port) for host in _loopback_hosts(given.host)]
     for address in candidates:
         if processes.listens(address.port, address.host):
-            return address, recognition.recognise(address)
+            return address, recognition.recognise(address), True
     problem = f"nothing listens on {candidates[0]}"
     if not has_policy:
         advice = "start your service first, or add --policy to start the gate without it"
         raise CliError(f"up: {problem}; {advice}", UNAVAILABLE)
     console.print_text(f"warning: {problem}; clients get status 502 until it starts", err=True)
-    return candidates[0], None
+    return candidates[0], None, False
 
 
 def _loopback_hosts(host: str) -> tuple[str, ...]:

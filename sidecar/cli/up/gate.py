@@ -3,7 +3,7 @@
 import contextlib
 import os
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -28,6 +28,7 @@ from sidecar.config import read
 from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.instant import boot_after, ms_until
+from sidecar.signer import Signer
 
 OPEN_MS = 20_000  # after this time, the command reports why the gate is still closed
 WATCH_S = 0.25
@@ -39,6 +40,7 @@ class Gate:
     Attributes:
         url: The address for clients.
         status_url: The address of the sidecar's status port.
+        signed_routes: The route table that was in force when the command looked last.
     """
 
     def __init__(self, folder: Path, record: Record, children: Children) -> None:
@@ -48,6 +50,7 @@ class Gate:
         inbound = config.proxy.inbound
         self.url = local_url(inbound) if isinstance(inbound, Address) else str(inbound)
         self.status_url = local_url(config.status)
+        self.signed_routes = b""
 
     def start_peers(self, server: Path) -> None:
         """Start the embedded peers, and wait until they listen."""
@@ -66,27 +69,29 @@ class Gate:
         for child in started:
             child.wait_for("its data", partial(_has_printed, child, "Ready to accept connections"))
 
-    def start(self, files: tuple[bytes, bytes]) -> GateEpoch:
+    def start(self, files: tuple[bytes, bytes], refreshed_routes: bytes) -> GateEpoch:
         """Start the authority and the sidecar, sign an epoch if necessary, and wait for a lease.
+
+        Args:
+            files: The built policy and route table.
+            refreshed_routes: This route table with the models that the service has now.
 
         Raises:
             CliError: a process has ended, or the epoch could not be signed.
         """
         self._children.start_role("authority", self._folder / AUTHORITY_FILE)
         sidecar = self._children.start_role("sidecar", self._folder / SIDECAR_FILE)
-        values = Values(context_folder.read(self._folder))
         job = partial(
             gate_epoch.ensure, trust=self._target.trust, files=files, signed=self._record.signed,
-            load_keys=lambda: load_keys(values.keys("epoch")), earlier=self._record.in_force,
+            load_keys=self._epoch_keys, earlier=self._record.in_force,
+            refreshed_routes=refreshed_routes,
         )  # fmt: skip
         try:
             current = self._target.run(job)
         except CeremonyError as error:
             self._children.check_running()
             raise CliError(f"up: {error}", console.BAD_DATA) from None
-        self._record.signed = canonical.digest(files[0]), canonical.digest(files[1])
-        self._record.in_force = current.plan.blobs
-        self._record.save(self._folder)
+        self._remember(current, (canonical.digest(files[0]), canonical.digest(refreshed_routes)))
         deadline = boot_after(clock.now().boot, OPEN_MS)
 
         def has_settled() -> bool:
@@ -101,8 +106,30 @@ class Gate:
         sidecar.wait_for("its status port", has_settled)
         return current
 
-    def watch(self) -> None:
+    def refresh_routes(self, routes: bytes | None) -> int | None:
+        """Sign a route table unless the user has issued one, and return the new epoch's number.
+
+        With None, the method only reads which route table is in force.
+
+        Raises:
+            CeremonyError: the epoch could not be signed.
+            CliError: too few peers answer, or the keys are missing.
+        """
+        assert self._record.signed is not None, "the gate has started"
+        policy, signed = self._record.signed
+        job = partial(
+            gate_epoch.replace_routes, trust=self._target.trust, signed=signed, routes=routes,
+            load_keys=self._epoch_keys,
+        )  # fmt: skip
+        current = self._target.run(job)
+        self._remember(current, (policy, signed if routes is None else canonical.digest(routes)))
+        return current.epoch.seq if current.is_new else None
+
+    def watch(self, on_state: Callable[[Mapping[str, Any]], None]) -> None:
         """Restart processes, and print warnings and changes of the state, until interrupted.
+
+        Args:
+            on_state: Gets each answer of the sidecar's status port.
 
         Raises:
             CliError: a process that the gate needs keeps failing.
@@ -116,9 +143,19 @@ class Gate:
                     shown = ""  # the user then sees when the sidecar is back
                 elif (line := report.describe_state(state)) != shown:
                     console.print_text(shown := line)
+                if state is not None:
+                    on_state(state)
                 for warning in report.new_warnings(log):
                     console.print_text(warning, err=True)
                 time.sleep(WATCH_S)
+
+    def _epoch_keys(self) -> Sequence[Signer]:
+        return load_keys(Values(context_folder.read(self._folder)).keys("epoch"))
+
+    def _remember(self, current: GateEpoch, signed: tuple[str, str]) -> None:
+        self.signed_routes = current.plan.routes
+        self._record.signed, self._record.in_force = signed, current.plan.blobs
+        self._record.save(self._folder)
 
     def _can_continue(self, names: Collection[str]) -> bool:
         """Return whether the gate can be open if only the processes with these names run."""

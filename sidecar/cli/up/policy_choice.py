@@ -3,6 +3,8 @@
 import itertools
 from pathlib import Path
 
+from msgspec import UNSET
+
 from sidecar import bounded_read, saved_text
 from sidecar.cli.manifests import loader
 from sidecar.cli.output import console, questions
@@ -11,7 +13,9 @@ from sidecar.cli.scaffold import option_values, policies
 from sidecar.cli.scaffold.policies import ANY_SERVICE, POLICY_FILE, READY_MADE, ROUTES_FILE
 from sidecar.cli.up.record import Record
 from sidecar.config import units
-from sidecar.config.traffic import Address
+from sidecar.core import canonical
+from sidecar.core.rules.policy import MAX_BYTES as POLICY_MAX_BYTES
+from sidecar.core.rules.policy_body import PolicyBody
 
 _NAMES = ", ".join(READY_MADE)
 
@@ -57,27 +61,62 @@ def policy_file(folder: Path, policy: str) -> Path:
     return folder / POLICY_FILE if policy in READY_MADE else Path(policy)
 
 
-def write_files(
-    folder: Path, record: Record, policy: str, service: Address, found: str | None
-) -> None:
-    """Write the files for another policy, or lead the existing routes to another address."""
+def write_files(folder: Path, last: Record, now: Record, found: str | None) -> None:
+    """Write the files for another policy, or lead the existing routes to another address.
+
+    `now` gets what the command has to remember about the route table.
+    """
+    policy, service = now.policy, units.address(now.service)
+    beside = Path(policy).with_suffix(".routes.yaml")
+    is_ready_made = policy in READY_MADE or not beside.exists()
     if policy in READY_MADE:
         files = policies.files(policy, service)
-    elif (beside := Path(policy).with_suffix(".routes.yaml")).exists():
-        files = {ROUTES_FILE: policies.with_upstream(_read(beside), service)}
-    else:
+    elif is_ready_made:
         files = {ROUTES_FILE: policies.files(found or ANY_SERVICE, service)[ROUTES_FILE]}
-    edited = _edited_files(folder, record)
+    else:
+        files = {ROUTES_FILE: policies.with_upstream(_read(beside), service)}
+    edited = _edited_files(folder, last)
     for name, text in files.items():
         file = folder / name
-        if not file.exists():
-            file.write_text(text)
-        elif policy != record.policy:
+        if not file.exists() or policy != last.policy:
             if name in edited and _read(file) != text:
                 _keep_copy(file)
             file.write_text(text)
-        elif name == ROUTES_FILE and str(service) != record.service:
-            file.write_text(policies.with_upstream(_read(file), service))
+            if name == ROUTES_FILE and is_ready_made:
+                now.plain_routes = text
+        elif name == ROUTES_FILE:
+            _keep_routes(file, last, now, is_edited=name in edited)
+
+
+def has_unedited_routes(folder: Path, record: Record) -> bool:
+    """Return whether the route table is still as the command wrote it."""
+    try:
+        return bool(record.plain_routes) and _read(folder / ROUTES_FILE) == record.routes_text()
+    except (OSError, CliError):
+        return False
+
+
+def note_on_earlier_copy(folder: Path, record: Record, built_policy: bytes) -> str | None:
+    """Return a note if the copy of a ready-made policy is from before policies had these keys."""
+    body = canonical.load(built_policy, PolicyBody, POLICY_MAX_BYTES)
+    if record.policy not in READY_MADE or record.policy == ANY_SERVICE or body.tools is not UNSET:
+        return None
+    return (
+        f"unlike today's policy {record.policy}, your copy does not say how to find models and "
+        f"tools, so their halts are less exact; to get today's files, move {POLICY_FILE}, "
+        f"{ROUTES_FILE} and {policies.CASES_FILE} out of {folder} and start the gate again"
+    )
+
+
+def _keep_routes(file: Path, last: Record, now: Record, *, is_edited: bool) -> None:
+    # Earlier versions did not remember their copy.
+    now.plain_routes = last.plain_routes or ("" if is_edited else _read(file))
+    if now.service == last.service:
+        now.models = last.models
+        return
+    service = units.address(now.service)
+    now.plain_routes = policies.with_upstream(now.plain_routes, service)
+    file.write_text(policies.with_upstream(_read(file), service) if is_edited else now.plain_routes)
 
 
 def _resolve(wanted: str) -> str:
@@ -94,6 +133,8 @@ def _edited_files(folder: Path, record: Record) -> set[str]:
     copied = {}
     if record.policy in READY_MADE:
         copied = policies.files(record.policy, units.address(record.service))
+    if record.plain_routes:
+        copied[ROUTES_FILE] = record.routes_text()
     return {
         name
         for name in (POLICY_FILE, ROUTES_FILE, policies.CASES_FILE)

@@ -6,6 +6,8 @@ import msgspec
 
 from sidecar import atomic_file, bounded_read, saved_text
 from sidecar.cli.output.console import CONFIGURATION, CliError
+from sidecar.cli.scaffold.models import route_text
+from sidecar.cli.scaffold.models.model_list import ModelList
 
 FILE = "up.json"
 
@@ -22,6 +24,8 @@ class Record(msgspec.Struct):
             digest makes the next start sign the file again.
         in_force: The built policy, route table and profile of the epoch at the last start.
         has_console: Whether the command also runs a web console.
+        plain_routes: The ready-made route table as the command copied it, or empty if it did not.
+        models: The models that the command has written into this copy.
     """
 
     service: str = ""
@@ -31,6 +35,12 @@ class Record(msgspec.Struct):
     signed: tuple[str, str] | None = None
     in_force: tuple[bytes, ...] = ()
     has_console: bool = True
+    plain_routes: str = ""
+    models: ModelList = ModelList()
+
+    def routes_text(self) -> str:
+        """Return the route table as the command wrote it last."""
+        return route_text.with_models(self.plain_routes, self.models)
 
     def save(self, folder: Path) -> None:
         """Write the record to the folder of the gate."""

@@ -4,6 +4,7 @@ import json
 import shutil
 import textwrap
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -27,15 +28,30 @@ _QUIET_EVENTS = ("gate_state", "hold", "order", "state_created", "connections_lo
 _LABEL = 12  # columns
 
 
+@dataclass(frozen=True, slots=True)
+class Service:
+    """What the summary says about the service.
+
+    Attributes:
+        text: Its address and its kind.
+        models: A line about its models, or None if the policy needs no list.
+        model_name: The name of one model, if the route table has one.
+    """
+
+    text: str
+    models: str | None
+    model_name: str | None
+
+
 def print_summary(
-    url: str, service: str, current: GateEpoch, policy_file: Path | None, folder: Path,
+    url: str, service: Service, current: GateEpoch, policy_file: Path | None, folder: Path,
     *, status_url: str, console_url: str | None,
 ) -> None:  # fmt: skip
     """Print the summary of a gate that has started.
 
     Args:
         url: The address for clients.
-        service: A description of the service.
+        service: What to say about the service.
         current: The epoch in force.
         policy_file: The file with the policy of this epoch, if it is known.
         folder: The folder of the gate.
@@ -50,7 +66,9 @@ def print_summary(
     ends = format_time(current.epoch.predicate.not_after)
     console.print_text()
     _print_row("Gate", f"{url} (give this address to your clients)")
-    _print_row("Service", service)
+    _print_row("Service", service.text)
+    if service.models:
+        _print_row("Models", service.models)
     _print_row("Policy", f"{body.name}, from {policy_file or 'the epoch that you issued'}")
     _print_row("Permitted", *_describe_rules(permits))
     if denying := [rule.name for rule in body.rules if rule.action == "deny"]:
@@ -72,6 +90,7 @@ def print_summary(
         f"  {_example(body.name, permits).request(url)}",
         f"  {format_command('halt', '--reason', 'test', repeat=())}",
         f"  {format_command('clear', repeat=())}",
+        *_model_halt(service.model_name),
         f"  {format_command('bench', *_bench_options(body.name, permits), repeat=())}",
         "", "Ctrl-C ends the gate, but not your service.",
     )  # fmt: skip
@@ -115,6 +134,12 @@ def _describe_rules(permits: list[RuleBody]) -> Iterator[str]:
         yield f"and what {len(permits) - RULES_SHOWN} more rules permit"
     if not permits:
         yield "nothing"
+
+
+def _model_halt(name: str | None) -> Iterator[str]:
+    if name is not None:
+        for words in (("halt", "--scope", f"model:{name}", "--reason", "test"), ("clear",)):
+            yield f"  {format_command(*words, repeat=())}"
 
 
 def _example(name: str, permits: list[RuleBody]) -> ReadyMade:

@@ -15,6 +15,7 @@ from sidecar.cli.scaffold import accounts, keys, option_values
 from sidecar.cli.scaffold.policies import READY_MADE
 from sidecar.config import read
 from sidecar.core.objects.trust import Role
+from tests.valkey import free_port
 
 
 @pytest.fixture
@@ -26,8 +27,8 @@ def run(tmp_path, monkeypatch):
 
 @pytest.mark.parametrize("policy", READY_MADE)
 def test_each_policy_passes_its_cases_and_permits_the_printed_request(run, tmp_path, policy):
-    assert run(f"init . --policy {policy} --port 9123").exit_code == 0
-    assert '"127.0.0.1:9123"' in (tmp_path / "routes.yaml").read_text()
+    assert run(f"init . --policy {policy} --port {(port := free_port())}").exit_code == 0
+    assert f'"127.0.0.1:{port}"' in (tmp_path / "routes.yaml").read_text()
     assert run("policy test cases.yaml").exit_code == 0
     made = READY_MADE[policy]
     request = ["--path", made.path, "--method", "POST" if made.curl_options else "GET"]

@@ -23,7 +23,7 @@ def service():
 @pytest.fixture
 def up(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(commands, "_run", lambda *_: None)
+    monkeypatch.setattr(commands, "_run", lambda *_, **__: None)
 
     def run(*words, found="openai"):
         monkeypatch.setattr(recognition, "recognise", lambda _: found)

@@ -1,0 +1,1 @@
+"""Ask a service for its models, and write them into a route table."""

@@ -1,0 +1,63 @@
+"""Write a list of models into the text of a ready-made route table."""
+
+import json
+from collections.abc import Iterator
+
+import msgspec
+import yaml
+
+from sidecar.cli.scaffold.models.model_list import ModelList
+from sidecar.core.rules.served_models import ServedModelBody
+
+_EXAMPLE = """\
+# A route can name its models, so that a halt stops a model under each of its names:
+#   models: [{name: big, aliases: [gpt-4]}, {name: tuned, uses: [big]}]
+"""
+_ONLY_EXAMPLE = """\
+# This service may run its model under any name. Until the route names the model, a halt of any
+# model denies all requests that run one. Add this to the route, or `models` if there are several:
+#   onlyModel: {name: tiny, aliases: [tiny.gguf]}
+"""
+
+
+def with_models(routes: str, listed: ModelList) -> str:
+    """Return a route table in which each route to the first upstream names the models."""
+    if not listed.models:
+        return routes
+    spec = _members(_members(yaml.compose(routes, yaml.BaseLoader))["spec"])
+    upstream = next(iter(_members(spec["upstreams"])))
+    for route in reversed(spec["routes"].value):
+        members = _members(route)
+        if members["upstream"].value != upstream:
+            continue
+        lines = [
+            f"{key}: {routes[value.start_mark.index : value.end_mark.index].rstrip()}"
+            for key, value in members.items()
+        ]
+        start, last = route.start_mark, route if route.flow_style else route.value[-1][1]
+        block = f"\n{' ' * start.column}".join([*lines, *_lines(listed)])
+        routes = routes[: start.index] + block + routes[last.end_mark.index :]
+    return routes
+
+
+def with_example(routes: str, *, is_required: bool) -> str:
+    """Return a route table with a comment on how to name the models."""
+    return routes + (_ONLY_EXAMPLE if is_required else _EXAMPLE)
+
+
+def _lines(listed: ModelList) -> Iterator[str]:
+    if listed.is_only:
+        yield f"onlyModel: {_flow_mapping(listed.models[0])}"
+    else:
+        yield "models:"
+        yield from (f"  - {_flow_mapping(model)}" for model in listed.models)
+
+
+def _flow_mapping(model: ServedModelBody) -> str:
+    # The names are printable ASCII, for which JSON strings are also YAML strings.
+    members = msgspec.to_builtins(model).items()
+    return "{" + ", ".join(f"{key}: {json.dumps(value)}" for key, value in members) + "}"
+
+
+def _members(mapping: yaml.Node) -> dict[str, yaml.Node]:
+    return {key.value: value for key, value in mapping.value}
