@@ -228,6 +228,11 @@ def test_the_seed_with_clocks_corrected_during_an_outage_of_the_authority_passes
     assert outcome.violation is None, command.report(outcome)
 
 
+def test_the_seed_with_invented_reports_in_the_hash_of_a_full_fleet_passes() -> None:
+    outcome = run(1862524478)
+    assert outcome.violation is None, command.report(outcome)
+
+
 def test_an_invented_epoch_in_a_beat_does_not_hide_an_immediate_one_below_it() -> None:
     outcome = run(753500848)
     assert outcome.violation is None, command.report(outcome)

@@ -55,6 +55,7 @@ class HostilePod:
 
     Attributes:
         may_crowd_out: Whether it could invent instances of the service of the other pods.
+        has_filled_hash: Whether it has written reports into the hash of the shared account.
     """
 
     def __init__(
@@ -71,6 +72,7 @@ class HostilePod:
         self._seq = self._copying_until_ns = 0
         self.uses_shared_account = True
         self.may_crowd_out = scenario.hostile_neighbour
+        self.has_filled_hash = False
         if scenario.hostile_every_ms and scenario.accomplice:
             peers[0].misleads = self._mislead
             truth.on_report = self._copy
@@ -184,6 +186,7 @@ class HostilePod:
                 field = rng.choice((keys.name, *self._truth.first_reports))
                 peer.put_field(redis_keys.reports_key(DOMAIN), field, raw)
                 peer.troubled_ns, self.may_crowd_out = self._world.now_ns, True
+                self.has_filled_hash = True
 
     def _mislead(self, key: str, value: bytes) -> bytes:
         """Return a false value of a pod's key: an earlier one, another pod's, or a new one."""

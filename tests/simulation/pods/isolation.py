@@ -110,7 +110,9 @@ class Isolation:
         if not self._promise.is_heard(sidecar, authority, self._promise.long_ns):
             self._crowded[pair] = 0
             return
-        if self._covered.get(pair, -1) >= self._world.now_ns - self._promise.long_ns:
+        # The hash counts as one service, so invented reports there can cost a known pod its place.
+        was_covered = self._covered.get(pair, -1) >= self._world.now_ns - self._promise.long_ns
+        if was_covered and not self._hostile.has_filled_hash:
             violated("P2", f"{authority.name} has given the place of {sidecar.name} to another")
         self._crowded[pair] += 1
         if self._crowded[pair] > CROWDED_BEATS_MAX and not self._hostile.may_crowd_out:
