@@ -28,7 +28,7 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 CAMPAIGNS := tests/chaos tests/decade tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
   tests/services tests/benchmarks/test_smoke.py tests/drills/test_drills.py \
-  tests/fuzz/test_go_forms.py \
+  tests/fuzz/test_go_forms.py tests/fuzz/test_go_json.py \
   tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
   tests/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
   tests/simulation/test_simulation.py tests/simulation/test_command.py \

@@ -84,7 +84,7 @@ def _other_snapshots() -> dict[str, Snapshot]:
     found = {f"permit by five clauses, {n} rules": snapshot(n, asks=True) for n in ASKING_RULES}
     for difference, count in itertools.product(DIFFERENCES, ONE_PATH_RULES):
         raw = request.one_path_policy_bytes(count, difference)
-        found[f"permit by {difference}, {count} rules for one path"] = _snapshot_with(raw)
+        found[f"permit by {difference}, {count} rules for one path"] = snapshot_with(raw)
     return found
 
 
@@ -187,10 +187,11 @@ class _Path:
 
 def snapshot(count: int, *, asks: bool = False) -> Snapshot:
     """Return the snapshot of a running sidecar whose policy has `count` rules; see `request`."""
-    return _snapshot_with(request.policy_bytes(count, asks=asks))
+    return snapshot_with(request.policy_bytes(count, asks=asks))
 
 
-def _snapshot_with(raw: bytes) -> Snapshot:
+def snapshot_with(raw: bytes) -> Snapshot:
+    """Return the snapshot of a running sidecar with the policy that has these bytes."""
     now = clock.now()
     under, epoch_keys, beat_key = _trust(now.wall)
     table = request.routes_bytes(PORT)

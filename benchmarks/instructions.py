@@ -23,11 +23,11 @@ KINDS = ("permit", "deny")
 FORMER_NAMES = {"sidecar.core.decision.gate": "sidecar.core.gate", ".unsequenced": ".fresh"}
 
 
-def count(release, kind, requests):
-    """Return the instructions of one process that serves a number of requests."""
+def count(release, module, *arguments):
+    """Return the instructions of one process that runs a module of this folder."""
     command = [
         "valgrind", "--tool=callgrind", "--callgrind-out-file=/dev/null",
-        sys.executable, "-m", "benchmarks.request_path", str(requests), kind,
+        sys.executable, "-m", f"benchmarks.{module}", *arguments,
     ]  # fmt: skip
     done = subprocess.run(
         command, cwd=release.folder, env={**release.environment, "PYTHONHASHSEED": "0"},
@@ -51,7 +51,8 @@ def main():
         (before.folder / "benchmarks" / driver.name).write_text(text)
         runs = [(one, kind, n) for kind in KINDS for one in (CURRENT, before) for n in (FEW, MANY)]
         print(f"{len(runs)} runs of about half a minute each", file=sys.stderr)
-        counted = dict(zip(runs, pool.map(lambda run: count(*run), runs), strict=True))
+        counts = pool.map(lambda run: count(run[0], "request_path", str(run[2]), run[1]), runs)
+        counted = dict(zip(runs, counts, strict=True))
         for kind in KINDS:
             here, there = (
                 (counted[one, kind, MANY] - counted[one, kind, FEW]) / (MANY - FEW)

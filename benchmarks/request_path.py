@@ -1,9 +1,10 @@
 """Send requests through the whole data plane in one process, without a network.
 
-`python -m benchmarks.request_path COUNT permit|deny` sends COUNT requests over one kept connection
-and exits. `instructions.py` counts the processor's instructions meanwhile, for earlier releases
-too, so this file uses only what the first release has. Connections are objects in memory; parser,
-decision, journal and metrics are those of a sidecar.
+`python -m benchmarks.request_path COUNT permit|deny [POLICY]` sends COUNT requests over one kept
+connection and exits. POLICY is a file with the canonical bytes of a policy. `instructions.py`
+counts the processor's instructions meanwhile, for earlier releases too, so without POLICY this file
+uses only what the first release has. Connections are objects in memory; parser, decision, journal
+and metrics are those of a sidecar.
 """
 
 import asyncio
@@ -82,15 +83,15 @@ class Loop(asyncio.SelectorEventLoop):
         return wire, protocol
 
 
-async def ask(count, raw, folder):
+async def ask(count, raw, folder, snapshot):
     """Send `count` requests, each after the response to the previous one."""
     loop = asyncio.get_running_loop()
-    parts = decide._Path(folder, decide.snapshot(decide.SHOWN_RULES))  # noqa: SLF001 (as released)
+    parts = decide._Path(folder, snapshot)  # noqa: SLF001 (as released)
     recorder, observer, journal = parts._recorder, parts._observer, parts._journal  # noqa: SLF001
     gate = Gate()
     settings = sections.Proxy(inbound=sections.Address(request.HOST, 0))
     server = Server(settings, gate, clock.now, recorder, observer)
-    gate.publish(parts._snapshot)  # noqa: SLF001
+    gate.publish(snapshot)
     await server.start()
     answered = asyncio.Event()
     client = loop.made()
@@ -109,8 +110,15 @@ def main():
     count, kind = int(sys.argv[1]), sys.argv[2]
     denied = f"GET /v1/models HTTP/1.1\r\nhost: {request.HOST}\r\naccept: */*\r\n\r\n"
     raw = {"permit": request.wire(), "deny": denied.encode()}[kind]
+    policy = Path(sys.argv[3]).read_bytes() if sys.argv[3:] else None
+    snapshot = decide.snapshot_with(policy) if policy else decide.snapshot(decide.SHOWN_RULES)
     with tempfile.TemporaryDirectory() as scratch, asyncio.Runner(loop_factory=Loop) as runner:
-        runner.run(ask(count, raw, Path(scratch) / "log"))
+        runner.run(ask(count, raw, Path(scratch) / "log", snapshot))
+        if policy:
+            with next(Path(scratch).glob("log/*.jsonl")).open("rb") as journal:
+                records = journal.read(8192)
+            assert b'"decision":"%b"' % kind.encode() in records
+            assert (b'"requested-model":"m"' in records) == snapshot.policy.sources.reads_model
 
 
 if __name__ == "__main__":

@@ -1,6 +1,5 @@
 """Checks for parts of requests, frames, and what sidecars send to witnesses and the log store."""
 
-import json
 import ssl
 from contextlib import suppress
 from functools import cache
@@ -13,7 +12,7 @@ from sidecar.core.log import merkle, proof_bundle, tlog_proof, tlog_witness
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import report
-from sidecar.core.request import model_in_body, parent_decision
+from sidecar.core.request import parent_decision
 from sidecar.proxy.websocket.frames import FrameTracker
 from sidecar.telemetry import certificates
 from tests.audit.journals import INSTANCE, SIGNER
@@ -23,10 +22,6 @@ from tests.fuzz.exchanges import pieces_of
 from tests.fuzz.objects import accepted
 from tests.proxy.websocket.tunnels import CLOSE, frame
 
-BODIES = (
-    b'{"model": "small", "messages": [{"model": "x", "content": "a \\" , ]"}], "n": 1.5e3}',
-    b'{"a": [[], {}], "mod\\u0065l": "b"}',
-)
 FRAMES = tuple(
     frame(b"a", 0x01, masked=masked) + frame(b"", 0x89, masked=masked)
     + frame(bytes(130), 0x80, masked=masked) + frame(b"\x03\xe8", CLOSE, masked=masked)
@@ -62,27 +57,6 @@ def _track(pieces: list[bytes], *, masked: bool) -> tuple[bytes, bool, bool, str
             passed += more
     assert tracker.passed_bytes == len(passed)
     return passed, tracker.at_frame_end, tracker.is_closed, tracker.fault
-
-
-def check_model(data: bytes) -> None:
-    """Check a body: a known model is the one that `json` finds, however the body is cut."""
-    part_bytes, model_in_body.PART_BYTES = model_in_body.PART_BYTES, 16
-    try:
-        models = {_scan(pieces) for pieces in pieces_of(data)}
-    finally:
-        model_in_body.PART_BYTES = part_bytes
-    model = model_in_body.parse_model(data)
-    assert models == {model}
-    if model:
-        assert json.loads(data, parse_int=str)["model"].encode() == model
-
-
-def _scan(pieces: list[bytes]) -> bytes:
-    scanner = model_in_body.ModelScanner()
-    for piece in pieces:
-        scanner.feed(piece)
-    scanner.end()
-    return scanner.model
 
 
 def check_parent(data: bytes) -> None:

@@ -19,7 +19,17 @@ from sidecar.core.peers import high_water_marks
 from tests import builders, covering
 from tests.cli.written import POLICY, ROUTES
 from tests.config.builders import AUTHORITY, SIDECAR
-from tests.fuzz import evidence, exchanges, files, forms, manifests, messages, objects, pods
+from tests.fuzz import (
+    evidence,
+    exchanges,
+    files,
+    forms,
+    json_bodies,
+    manifests,
+    messages,
+    objects,
+    pods,
+)
 from tests.fuzz.objects import EPOCH, TRUST
 
 Words = tuple[bytes, ...]
@@ -37,7 +47,7 @@ class Target:
         tries: Number of mutations in `make test`; smaller for slow decoders.
     """
 
-    check: Callable[[bytes], None]
+    check: Callable[[bytes], object]
     seeds: Callable[[], list[bytes]]
     words: Words
     max_bytes: int = 4096
@@ -239,7 +249,9 @@ TARGETS: dict[str, Target] = {
     "resp-pods": Target(
         files.check_resp_of_pods, lambda: [*RESP_SEEDS, SCAN_REPLY], RESP, 512, 100
     ),
-    "model": Target(messages.check_model, lambda: list(messages.BODIES), JSON, 512, 200),
+    "json": Target(
+        json_bodies.check_body, lambda: list(json_bodies.BODIES), JSON + json_bodies.WORDS, 512, 200
+    ),
     "form": Target(forms.check_form, lambda: list(forms.FORMS), forms.FORM_WORDS, 512, 300),
     "compressed": Target(
         forms.check_compressed, lambda: list(forms.COMPRESSED), forms.COMPRESSED_WORDS, 256, 300

@@ -1,89 +1,265 @@
-"""Read named fields from a JSON body, if every common parser would find the same values."""
+"""Read named fields from a JSON body, if every common parser would find the same values.
 
+Rules:
+
+* The body is one object in UTF-8, or a list of objects if batches are allowed.
+* A wanted key occurs at most once in its object, and in no other spelling. If a key occurs twice,
+  some parsers use the first value and others the last. Some ignore the case of keys (Go, cJSON),
+  and some end a key at a NUL character (C). Escapes do not make another spelling.
+* A name such as `params.name` is absent if `params` is no object. If `params` is a string, the
+  body is unreadable, because some servers parse such a string as JSON.
+* A large body is parsed while it arrives (`json_parts.py`). The time for a piece is proportional
+  to its size, and the memory is limited for bodies of any size.
+
+Source: RFC 8259 sections 4 and 8.
+"""
+
+from collections import Counter
 from collections.abc import Sequence
 
 import msgspec
 
+from sidecar.core.request.body.json_parts import INVALID, PART_BYTES, JsonParts, placeholder
 from sidecar.core.request.body.problem import Fields, UnreadableError
 
-VALUE_MAX_BYTES = 4096
+VALUE_MAX_BYTES = 4096 + 2  # Limit for the JSON text of a wanted value: 4 KiB and two quotes.
 BATCH_MAX = 128
+
+_OTHER_KEYS_MAX = 256
+_OTHER_KEY_MAX_CHARACTERS = 64
+_FAILURES = (*INVALID, RecursionError)
 
 
 class _Key:
-    def __init__(self, text: str) -> None:
-        self.text = text
+    """A type that msgspec does not know, so that it calls `dec_hook` for each key."""
+
+    __slots__ = ()
+    text: str
 
 
-_OBJECT = msgspec.json.Decoder(dict[_Key, msgspec.Raw], dec_hook=lambda _, text: _Key(text))
+class _DistinctKey(msgspec.Struct, _Key, eq=False, gc=False):
+    """Equals no other key, so a dict keeps duplicates. As `dec_hook`, it runs no Python code."""
+
+    kind: type
+    text: str
+
+
+_Members = dict[_Key, msgspec.Raw]
+_OBJECT = msgspec.json.Decoder(_Members, dec_hook=_DistinctKey)
 _LIST = msgspec.json.Decoder(list[msgspec.Raw])
 
 
+class _Level:
+    """The wanted keys of one object in the body.
+
+    Args:
+        names: All dotted paths.
+        prefix: The path of this object with a dot at its end, or nothing at the top level.
+    """
+
+    __slots__ = ("_by_folded", "_inner", "_names", "_others", "_places", "_wanted")
+
+    def __init__(self, names: Sequence[str], prefix: str = "") -> None:
+        paths = [name.removeprefix(prefix).split(".") for name in names if name.startswith(prefix)]
+        self._places = {name: place for place, name in enumerate(names)}
+        self._wanted = frozenset(names)
+        self._by_folded = {_folded(path[0]): prefix + path[0] for path in paths}
+        self._names = {path[0]: prefix + path[0] for path in paths}  # by key
+        # If two keys of the names resemble each other, no spelling is clear.
+        folded = Counter(map(_folded, self._names))
+        self._names = {key: name for key, name in self._names.items() if folded[_folded(key)] == 1}
+        parents = {prefix + path[0] for path in paths if len(path) > 1}
+        self._inner = {name: _Level(names, f"{name}.") for name in parents}
+        self._others: set[str] = set()  # a cache of keys that resemble no wanted one
+
+    def fields(self, text: bytes) -> Fields:
+        """Return the wanted fields in an object and in the objects within it."""
+        found = self._select(_OBJECT.decode(text))
+        if self._inner:
+            for name in self._inner.keys() & found.keys():
+                value = found[name] if name in self._wanted else found.pop(name)
+                if _is_object(name, value):
+                    found.update(self._inner[name].fields(value))
+        if len(found) > 1:
+            return tuple(sorted(found.items(), key=lambda field: self._places[field[0]]))
+        return tuple(found.items())
+
+    def reduced(self, text: bytes, brackets: bytes) -> bytes:
+        """Return a short object with the same wanted fields, which ends with the same brackets.
+
+        Args:
+            text: An object.
+            brackets: Its opening brackets that the body has not closed yet.
+        """
+        members = _OBJECT.decode(text)
+        last = self._names.get(next(reversed(members)).text) if members else None
+        kept = []
+        for name, value in self._select(members).items():
+            still_open = brackets[1:] if name == last else b""
+            if name in self._wanted:
+                short = value
+            elif _is_object(name, value):
+                short = self._inner[name].reduced(value, still_open)
+            else:
+                short = placeholder(still_open)
+            kept.append(b"%b:%b" % (msgspec.json.encode(name.rpartition(".")[2]), short))
+        if last is None:
+            kept.append(b'".":' + placeholder(brackets[1:]))  # no wanted key has a dot
+        return b"{%b}" % b",".join(kept)
+
+    def _select(self, members: _Members) -> dict[str, bytes]:
+        """Return the members of an object that are wanted or lead to wanted ones, by name."""
+        found: dict[str, bytes] = {}
+        for key in members:
+            if key.text in self._others:
+                continue
+            if key.text not in self._names:
+                self._check_other(key.text, members)
+                continue
+            name = self._names[key.text]
+            if name in found:
+                raise _twice(name)
+            found[name] = value = b"" + members[key]  # faster than bytes()
+            if len(value) > VALUE_MAX_BYTES and name in self._wanted:
+                raise UnreadableError(f'the "{name}" of the body is longer than 4 KiB')
+        return found
+
+    def _check_other(self, key: str, members: _Members) -> None:
+        """Raise an error if some parser takes this key for a wanted one."""
+        folded = _folded(key)
+        if name := self._by_folded.get(folded):
+            if "\0" in key or sum(_folded(other.text) == folded for other in members) > 1:
+                raise _twice(name)
+            case = "lower case" if name.islower() else "the expected letter case"
+            raise UnreadableError(f'the key "{name}" of the body is not in {case}')
+        if len(key) <= _OTHER_KEY_MAX_CHARACTERS:
+            if len(self._others) >= _OTHER_KEYS_MAX:
+                self._others.clear()
+            self._others.add(key)
+
+
 class JsonFields:
-    """Reads the fields with the given dotted names from JSON bodies."""
+    """Reads fields from JSON bodies. The result has one item for each object of the body.
+
+    An item has the wanted names that are present, in the order of `names`, with the JSON texts of
+    their values. Keys inside such a value are not checked, unless they are wanted too.
+
+    Args:
+        names: Dotted paths, such as `model` or `params.name`.
+        has_batches: Whether the body may be a list of objects.
+    """
+
+    __slots__ = ("_has_batches", "_top")
 
     def __init__(self, names: Sequence[str], *, has_batches: bool = False) -> None:
-        self._names = tuple(dict.fromkeys(names))
+        self._top = _Level(names)
         self._has_batches = has_batches
 
     def read(self, body: bytes) -> tuple[Fields, ...]:
-        """Return the fields of each object of a complete body."""
+        """Return the fields of a complete body.
+
+        Raises:
+            UnreadableError: parsers could disagree, or the body is past a limit.
+        """
+        if len(body) > PART_BYTES or (self._has_batches and not body.startswith(b"{")):
+            scanner = self.scanner()
+            scanner.feed(body)
+            return scanner.end()
         try:
-            body.decode()
-            is_batch = self._has_batches and body.lstrip().startswith(b"[")
-            items = [bytes(item) for item in _LIST.decode(body)] if is_batch else [body]
-            if not 0 < len(items) <= BATCH_MAX:
-                raise UnreadableError(f"the batch is empty or has more than {BATCH_MAX} items")
-            return tuple(self._fields(item) for item in items)
-        except msgspec.ValidationError:
-            raise UnreadableError("the body is no JSON object") from None
-        except RecursionError:
-            raise UnreadableError("the JSON of the body is nested too deeply") from None
-        except ValueError:
-            raise UnreadableError("the body is not valid JSON in UTF-8") from None
+            if not body.isascii():
+                body.decode()  # msgspec does not validate UTF-8 in strings that it skips
+            return (self._top.fields(body),)
+        except _FAILURES as error:
+            raise UnreadableError(_problem_of(error)) from None
 
     def scanner(self) -> "JsonScanner":
         """Return a reader for one body that arrives in pieces."""
-        return JsonScanner(self)
-
-    def _fields(self, text: bytes) -> Fields:
-        _OBJECT.decode(text)
-        found = ((name, _value(text, name)) for name in self._names)
-        return tuple((name, value) for name, value in found if value)
-
-
-def _value(text: bytes, name: str) -> bytes:
-    for step in name.split("."):
-        if not text.lstrip().startswith(b"{"):
-            return b""
-        alike = [
-            (key.text, value)
-            for key, value in _OBJECT.decode(text).items()
-            if key.text.partition("\0")[0].casefold() == step.casefold()
-        ]
-        if len(alike) > 1:
-            raise UnreadableError(
-                f'the body has more than one key "{name}", or one that some readers take for it'
-            )
-        if alike and alike[0][0] != step:
-            raise UnreadableError(f'the key "{name}" of the body is not in lower case')
-        text = bytes(alike[0][1]) if alike else b""
-    if len(text) > VALUE_MAX_BYTES:
-        raise UnreadableError(f'the "{name}" of the body is too long')
-    return text
+        return JsonScanner(self._top, has_batches=self._has_batches)
 
 
 class JsonScanner:
-    """Reads the fields of one body while it arrives."""
+    """Reads the fields of one body while it arrives. After an error, each call raises it again."""
 
-    def __init__(self, fields: JsonFields) -> None:
-        self._fields = fields
-        self._text = bytearray()
+    __slots__ = ("_done", "_has_batches", "_parts", "_problem", "_top")
+
+    def __init__(self, top: _Level, *, has_batches: bool) -> None:
+        self._top = top
+        self._has_batches = has_batches
+        self._parts = JsonParts(VALUE_MAX_BYTES)
+        self._done: list[Fields] = []  # of the objects that have ended
+        self._problem = ""
 
     def feed(self, data: bytes) -> None:
-        """Process the next piece of the body."""
-        self._text += data
+        """Process the next piece of the body.
+
+        Raises:
+            UnreadableError: as for `JsonFields.read`.
+        """
+        if not self._problem:
+            try:
+                self._parts.feed(data, self._reduced)
+            except (UnreadableError, *_FAILURES) as error:
+                self._problem = _problem_of(error)
+        if self._problem:
+            raise UnreadableError(self._problem)
 
     def end(self) -> tuple[Fields, ...]:
-        """Return the fields of each object of the body."""
-        return self._fields.read(bytes(self._text))
+        """Return the fields of the body.
+
+        Raises:
+            UnreadableError: as for `JsonFields.read`.
+        """
+        if self._problem:
+            raise UnreadableError(self._problem)
+        text = self._parts.text()
+        try:
+            return (*self._done, *map(self._top.fields, self._batch(text) or [text]))
+        except _FAILURES as error:
+            raise UnreadableError(_problem_of(error)) from None
+
+    def _reduced(self, text: bytes, brackets: bytes) -> bytes:
+        items = self._batch(text)
+        if not items:
+            return self._top.reduced(text, brackets)
+        self._done += map(self._top.fields, items[:-1])
+        return b"[%b]" % self._top.reduced(items[-1], brackets[1:])
+
+    def _batch(self, text: bytes) -> list[bytes]:
+        """Validate the UTF-8 of a document, and return its items if it is a batch."""
+        text.decode()
+        if not (self._has_batches and text.lstrip().startswith(b"[")):
+            return []
+        items = _LIST.decode(text)
+        if not items:
+            raise UnreadableError("the body is an empty list")
+        if len(self._done) + len(items) > BATCH_MAX:
+            raise UnreadableError(f"the body is a list of more than {BATCH_MAX} items")
+        return [bytes(item) for item in items]
+
+
+def _is_object(name: str, value: bytes) -> bool:
+    if value.startswith(b'"'):
+        raise UnreadableError(f'the "{name}" of the body is a string and no object')
+    return value.startswith(b"{")
+
+
+def _twice(name: str) -> UnreadableError:
+    return UnreadableError(
+        f'the body has more than one key "{name}", or one that some readers take for it'
+    )
+
+
+def _folded(key: str) -> str:
+    """Return the same text for all keys that some parser takes for the same."""
+    # Some parsers take U+0130 and U+0131 for i, U+017F for s, and U+212A for k.
+    return key.partition("\0")[0].replace("\u0130", "i").upper().lower()
+
+
+def _problem_of(error: BaseException) -> str:
+    if isinstance(error, UnreadableError):
+        return str(error)
+    if isinstance(error, RecursionError):
+        return "the JSON of the body is nested too deeply"
+    if isinstance(error, msgspec.ValidationError):
+        return "the body is no JSON object"
+    return "the body is not valid JSON in UTF-8"
