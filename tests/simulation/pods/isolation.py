@@ -144,7 +144,10 @@ class Isolation:
         if made is None or made.process == sidecar.seen.process:
             return False
         first = sidecar.seen.first_report
-        if first is None or row.report.body.sent_at < first.now.wall:
+        # The clock may also have been set back while the present process was running.
+        if first is None or row.report.body.sent_at < min(
+            first.now.wall, sidecar.clocks.now().wall
+        ):
             return False
         waited_ns = min(
             row.age_ms(authority.clocks.now().boot) * NS_PER_MS, self._world.now_ns - first.true_ns
