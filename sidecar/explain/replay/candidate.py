@@ -9,9 +9,10 @@ Rules:
 * If a record names a parent decision, this counts as a recent permit. If it names none, a candidate
   that checks parent decisions cannot be replayed on it.
 * A request that only a mirror did not forward counts as permitted.
-* Budgets for models and tenants are tested. All other budgets concern the lease, not requests.
+* Budgets for models, tools and tenants are tested. All other budgets concern the lease.
 """
 
+import copy
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -27,6 +28,7 @@ from sidecar.core.log.record import DecisionRecord, RolloutVariant
 from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import NO_CLAIM, ParentClaim
 from sidecar.core.rules.evaluation_context import (
     GETTERS,
@@ -34,9 +36,11 @@ from sidecar.core.rules.evaluation_context import (
     EvaluationContext,
     Workload,
 )
+from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.policy import MAX_BYTES, Policy, PolicyBody
 from sidecar.core.rules.policy_body import BudgetsBody
 from sidecar.core.rules.routes import EXEMPT_METHODS, RouteTable
+from sidecar.explain.policy import clause_names
 from sidecar.explain.replay.fixture import Fixture
 from sidecar.explain.replay.flips import Group, Kind
 from sidecar.explain.replay.partial_request import (
@@ -45,8 +49,9 @@ from sidecar.explain.replay.partial_request import (
     UnrecordedError,
     read_value,
 )
+from sidecar.explain.replay.recorded_invocation import UNRECORDED, RecordedInvocation
 from sidecar.explain.replay.recorded_request import RecordedRequest
-from sidecar.explain.replay.request_shape import headers_of, is_handshake
+from sidecar.explain.replay.request_shape import headers_of, is_handshake, names_of
 
 CACHE_MAX = 65_536  # entries
 
@@ -86,6 +91,7 @@ class Candidate:
     Attributes:
         policy: The compiled policy.
         table: The route table of the replay.
+        invocation: What the policy needs to know about models and tools.
         observes: Whether the policy or the epoch is in observe mode.
         reads_headers: Whether a decision can depend on more than method and path.
     """
@@ -100,16 +106,18 @@ class Candidate:
         self.policy = Policy(body, raw, assumptions.workload, getters)
         self._assumptions = assumptions
         self.table = table
+        self.invocation = RecordedInvocation(body, self.policy.sources, table)
         self._snapshot = _make_snapshot(self.policy, table, assumptions.epoch)
+        self._without_limits = replace(self._snapshot, partial_halts=None)
         self.observes = is_observe_mode(self._snapshot)
         self._now = Fixture().now
-        self._budget_values = _budget_values(body, assumptions.epoch)
+        self._budget_values = _budget_values(self.policy, assumptions.epoch)
         has_header_rules = any(rule.headers for rule in self.policy.rules)
-        self.reads_headers = (
-            self.policy.has_expressions or has_header_rules or bool(self._budget_values)
-        )
+        has_budgets = self.invocation.is_needed or bool(self._budget_values)
+        self.reads_headers = self.policy.has_expressions or has_header_rules or has_budgets
         self._cache: dict[_Key, Group] = {}
         self._current: PartialRequest | None = None
+        self._unknown_name = ""  # the message about a name that was unknown to the gate, too
 
     def group_of(self, record: DecisionRecord) -> Group:
         """Return the group that a recorded decision belongs to."""
@@ -132,6 +140,8 @@ class Candidate:
         )
         if self.policy.parent is not None:
             key = (*key, record.parent_id is None)
+        if self.invocation.is_needed:
+            key = (*key, names_of(record))
         if not self.reads_headers:
             return key
         return (*key, headers_of(record), record.policy_sha, record.tenant_h is UNSET)
@@ -172,14 +182,64 @@ class Candidate:
             head.parent = ParentClaim("permit", parent_id) if parent_id else NO_CLAIM
             for read in self._budget_values:
                 read(request)  # raises an error if the value is missing; the gate would deny
+            if self.invocation.is_needed:
+                known = replace(head, headers=head.headers[:-1])
+                head.invocation = self.invocation.rebuild(request, known)
+        self._unknown_name = ""
         decision = decide(self._snapshot, head, self._now)
-        if request.missing and denial_reason(decision) in ERROR_REASONS:
+        if self._lacks_value(request, decision):
             raise UnrecordedError(request.missing[0])
+        if denial_reason(decision) is Reason.POLICY_DENY:
+            self._check_budget_denial(request, head, decision)
         return decision
 
-    def _value(self, name: str, _: EvaluationContext) -> object:
-        assert self._current is not None
-        return read_value(name, self._current)
+    def _lacks_value(self, request: PartialRequest, decision: Decision) -> bool:
+        """Return whether an expression may have failed because a value is not recorded."""
+        if not request.missing or isinstance(decision, Exempt):
+            return False
+        message = "" if decision.verdict is None else decision.verdict.message
+        return denial_reason(decision) in ERROR_REASONS or "" != message == self._unknown_name
+
+    def _check_budget_denial(
+        self, request: PartialRequest, head: RequestHead, decision: Decision
+    ) -> None:
+        """Raise UnrecordedError if a budget denies a request only because a value is missing."""
+        limits, table = self._snapshot.partial_halts, self._snapshot.routes
+        route = table.match(head.path)
+        if limits is None or route is None or isinstance(decision, Exempt) or decision.rule:
+            return
+        by_rules = decide(self._without_limits, head, self._now)
+        assert not isinstance(by_rules, Exempt)
+        rule, runs = by_rules.rule, by_rules.runs if isinstance(by_rules, Permit) else None
+        objection = limits.check_request(self.policy.sources, table, route, head, runs)
+        if objection is None:
+            return
+        if rule is not None and by_rules.verdict and self._lacks_value(request, by_rules):
+            # A rule with `runs` is not subject to the budgets of models and tools.
+            is_matched = by_rules.verdict.clause in rule.validations
+            if rule.runs or (not is_matched and any(one.runs for one in self.policy.rules)):
+                raise UnrecordedError(request.missing[0])
+        is_denied_anyway = rule is None and denial_reason(by_rules) is Reason.POLICY_DENY
+        if (missing := _unrecorded(objection.message)) and not is_denied_anyway:
+            raise UnrecordedError(missing)
+
+    def _value(self, name: str, context: EvaluationContext) -> object:
+        request = self._current
+        assert request is not None
+        is_listed = name == clause_names.MODEL and self.policy.sources.lists_sources
+        if not is_listed and name not in clause_names.CALL_NAMES:
+            return read_value(name, request)
+        if not self.invocation.is_in_expressions:
+            raise EvaluationError(name)  # only an annotation or a message reads it
+        before = context.unknown_name
+        try:
+            return GETTERS[name](context)
+        except EvaluationError:
+            if missing := _unrecorded(context.unknown_name):
+                context.unknown_name = before
+                request.raise_unrecorded(missing)
+            self._unknown_name = context.unknown_name
+            raise
 
     def _other_cause(self, record: DecisionRecord) -> str:
         """Return the cause of a denial that policy and routes did not make; empty: they did.
@@ -199,7 +259,17 @@ class Candidate:
         return f"not of the policy: {record.reason}{slug}"
 
 
+def _unrecorded(message: str) -> str:
+    """Return the missing value that a message of the gate is about, or an empty string."""
+    return next((what for what in UNRECORDED if message.endswith(what)), "")
+
+
 def _make_snapshot(policy: Policy, table: RouteTable, signed: Predicate | None) -> Snapshot:
+    if isinstance(table, AnyRoute) or policy.sources.reads_model or not policy.sources.runs_models:
+        # The gate would ask for this header in each request. `RecordedInvocation` compares it with
+        # the other sources if it is known.
+        table = AnyRoute() if isinstance(table, AnyRoute) else copy.copy(table)
+        table.model_header = None
     snapshot = Fixture().snapshot(policy, table)
     if signed is None or snapshot.epoch is None:
         return snapshot
@@ -209,12 +279,12 @@ def _make_snapshot(policy: Policy, table: RouteTable, signed: Predicate | None) 
 
 
 def _budget_values(
-    body: PolicyBody, epoch: Predicate | None
+    policy: Policy, epoch: Predicate | None
 ) -> list[Callable[[PartialRequest], str]]:
     """Return functions that read the values which budgets and the scope of the epoch check."""
-    budgets = body.budgets or BudgetsBody()
+    budgets = policy.budgets or BudgetsBody()
     getters: list[Callable[[PartialRequest], str]] = []
-    if budgets.models is not UNSET:
+    if budgets.models is not UNSET and not policy.sources.lists_sources:
         getters.append(lambda recorded: recorded.model())
     if budgets.tenants is not UNSET or (epoch is not None and epoch.scope.tenants):
         getters.append(lambda recorded: recorded.attribute("tenant"))

@@ -94,6 +94,18 @@ class PartialRequest(ABC):
         """Return the query of the request."""
         self.raise_unrecorded("request.query")
 
+    def has_query(self) -> bool:
+        """Return whether the log shows the query, or shows that there was none."""
+        return False
+
+    def annotation(self, key: str) -> str:  # noqa: ARG002, only records have annotations
+        """Return an annotation of the record; empty if there is none."""
+        return ""
+
+    def model_in_body(self) -> str:
+        """Return the model for a policy that reads only the key `model`; empty if it is unknown."""
+        return ""
+
     def parent_id(self) -> str:
         """Return the id of the parent decision, for a policy that checks it."""
         self.raise_unrecorded("the parent decision")
@@ -155,9 +167,11 @@ class PartialRequest(ABC):
 
     def model(self) -> str:
         """Return the model from its header, assuming that the body names no other model."""
+        if not self._policy.sources.runs_models:
+            return ""
         model = self.attribute("model")
         has_body = self.method().encode() not in BODILESS
-        if not model and self._policy.sources.max_bytes and has_body:
+        if not model and self._policy.sources.reads_model and has_body:
             self.raise_unrecorded("the model that the body names")
         return model
 

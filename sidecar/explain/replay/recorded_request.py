@@ -82,6 +82,10 @@ class RecordedRequest(PartialRequest):
             self.raise_unrecorded("the bytes of a path with \\")
         return text
 
+    def annotation(self, key: str) -> str:
+        """Return an annotation of the record; empty if there is none."""
+        return "" if self.record.annotations is UNSET else self.record.annotations.get(key, "")
+
     def parent_id(self) -> str:
         """Return the id of the parent decision.
 

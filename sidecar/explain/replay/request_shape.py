@@ -8,7 +8,14 @@ import re
 
 from msgspec import UNSET
 
-from sidecar.core.log.record import PATH_MAX_BYTES, WEBSOCKET_ANNOTATION, DecisionRecord
+from sidecar.core.log.record import (
+    MODEL_ANNOTATION,
+    PATH_MAX_BYTES,
+    RPC_METHOD_ANNOTATION,
+    TOOL_ANNOTATION,
+    WEBSOCKET_ANNOTATION,
+    DecisionRecord,
+)
 from sidecar.core.request.requested_model import MODEL_PATHS
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
@@ -17,12 +24,18 @@ _WORD = re.compile(r"[A-Za-z0-9_-]+")
 
 
 class RequestShape:
-    """Knows what one policy and one route table can tell apart."""
+    """Knows what one policy and one route table can tell apart.
 
-    def __init__(self, policy: Policy, table: RouteTable) -> None:
+    Args:
+        policy: The policy.
+        table: The route table.
+        reads_models: Whether decisions depend on a model that any segment of a path may name.
+    """
+
+    def __init__(self, policy: Policy, table: RouteTable, *, reads_models: bool = False) -> None:
         # A segment that occurs in none of these can match only a wildcard, and names no model.
         self._words = set(_WORD.findall(b" ".join((policy.raw, table.raw, *MODEL_PATHS)).decode()))
-        self._reads_path = b"request.path" in policy.raw
+        self._reads_path = reads_models or b"request.path" in policy.raw
 
     def path(self, record: DecisionRecord) -> object:
         """Return a value that is equal for paths with the same decision."""
@@ -36,6 +49,14 @@ class RequestShape:
 def is_handshake(record: DecisionRecord) -> bool:
     """Return whether a record is that of a WebSocket handshake."""
     return record.annotations is not UNSET and WEBSOCKET_ANNOTATION in record.annotations
+
+
+def names_of(record: DecisionRecord) -> tuple[str, ...]:
+    """Return the recorded models, methods and tools."""
+    if record.annotations is UNSET:
+        return ("", "", "")
+    find = record.annotations.get
+    return (find(MODEL_ANNOTATION, ""), find(RPC_METHOD_ANNOTATION, ""), find(TOOL_ANNOTATION, ""))
 
 
 def headers_of(record: DecisionRecord) -> object:

@@ -8,6 +8,8 @@ Rules:
   value that was not recorded, or if the request was denied before the policy was asked.
 * A record does not show that a header was sent twice, or that the body named a second model. If a
   record is stricter than the replay and this could be the cause, it is not replayable either.
+* A record does not show whether a comma separates two names. If this could explain a difference,
+  the decision is not replayable.
 * The record says which variant of a rollout applied, and the replay does not check this.
 * Equal requests are decided once. The caches are limited, and are refilled once they are full.
 """
@@ -21,7 +23,7 @@ from msgspec import UNSET
 
 from sidecar.audit.read.provenance_check import service_of
 from sidecar.core.decision.gate import Exempt, Permit
-from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord, RolloutVariant
+from sidecar.core.log.record import DecisionRecord, RolloutVariant
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.services import NO_ENTRY
@@ -32,7 +34,7 @@ from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
 from sidecar.explain.replay.candidate import POLICY_REASONS, Assumptions, Candidate, denial_reason
 from sidecar.explain.replay.flips import GROUPS_MAX, Tally
 from sidecar.explain.replay.partial_request import UnrecordedError
-from sidecar.explain.replay.request_shape import RequestShape, headers_of, is_handshake
+from sidecar.explain.replay.request_shape import RequestShape, headers_of, is_handshake, names_of
 from sidecar.explain.replay.signed_request import SignedRequest
 
 REQUESTS_MAX = 16_384  # remembered results; a key has up to a few KiB
@@ -42,6 +44,7 @@ ASSUMPTIONS = (
     "variant of a rollout that the record names"
 )
 AMBIGUOUS = "a header that was sent twice, or a second model in the body, may have been the cause"
+COMMA = "the record does not show whether a comma is part of a name or separates two names"
 
 Result = Literal["agree", "differ", "not replayable"]
 FindEpoch = Callable[[str], Predicate | None]  # returns the verified epoch with a digest
@@ -112,7 +115,7 @@ class SignedRules:
             return "differ", "the record names another policy than the epoch", True
         key = (
             signed_for, record.decision, record.reason, record.rule, record.route, record.method,
-            rules.shape.path(record), record.parent_id is None, _model_of(record),
+            rules.shape.path(record), record.parent_id is None, names_of(record),
             candidate.reads_headers and headers_of(record), is_handshake(record),
         )  # fmt: skip
         if (known := self._known.get(key)) is not None:
@@ -147,7 +150,8 @@ class SignedRules:
         candidate = Candidate(raw, Assumptions(table, workload, epoch=signed, variant=variant))
         header = table.model_header
         model_line = None if not header or header in raw.lower() else header.decode()
-        return _Rules(candidate, model_line, RequestShape(candidate.policy, table))
+        shape = RequestShape(candidate.policy, table, reads_models=candidate.invocation.reads_path)
+        return _Rules(candidate, model_line, shape)
 
 
 class SignedReplay:
@@ -165,7 +169,7 @@ class SignedReplay:
             epoch and epoch.sha, epoch and epoch.seq, record.inst, record.rollout,
             record.policy_sha, record.decision, record.reason, record.rule, record.route,
             record.method, record.path, record.parent_id is None, headers_of(record),
-            _model_of(record), is_handshake(record),
+            names_of(record), is_handshake(record),
         )  # fmt: skip
         tally = self._known.get(key)
         if tally is None:
@@ -207,10 +211,6 @@ class SignedReplay:
         if finding not in self._tallies and len(self._tallies) >= GROUPS_MAX:
             finding = Finding(finding.result, None, "(others)", finding.is_observed)
         return self._tallies.get(finding) or self._tallies.setdefault(finding, Tally())
-
-
-def _model_of(record: DecisionRecord) -> str | None:
-    return None if record.annotations is UNSET else record.annotations.get(MODEL_ANNOTATION)
 
 
 @lru_cache(maxsize=1024)
@@ -259,6 +259,8 @@ def _compare(request: SignedRequest, candidate: Candidate) -> tuple[Result, str]
         return "agree", ""
     if (record.reason, record.rule) != (code, rule) and _may_hide_cause(record, candidate):
         return "not replayable", AMBIGUOUS
+    if (record.reason, record.rule) != (code, rule) and _may_be_one_name(record, candidate):
+        return "not replayable", COMMA
     return "differ", f"the signed policy says {describe(*signed)}"
 
 
@@ -270,4 +272,21 @@ def _may_hide_cause(record: DecisionRecord, candidate: Candidate) -> bool:
         return False
     signed = candidate.policy
     reads_lines = candidate.reads_headers and signed.audit_policy.headers
-    return bool(reads_lines or (signed.sources.max_bytes and record.rule is None))
+    sources, invocation = signed.sources, candidate.invocation
+    if not sources.lists_sources:
+        return bool(reads_lines or (sources.reads_model and record.rule is None))
+    # The header of the route table can make a model unknown, and the record still names the model.
+    can_object = invocation.is_in_expressions or (invocation.is_needed and record.rule is None)
+    return bool(reads_lines or (can_object and candidate.table.model_header))
+
+
+def _may_be_one_name(record: DecisionRecord, candidate: Candidate) -> bool:
+    """Return whether the policy may have seen one name where the replay sees several.
+
+    No budget lists a name with a comma, so without expressions this can only explain a denial.
+    """
+    invocation = candidate.invocation
+    if not invocation.is_needed or not any("," in names for names in names_of(record)):
+        return False
+    is_over_budget = record.reason == Reason.POLICY_DENY.code and record.rule is None
+    return invocation.is_in_expressions or is_over_budget

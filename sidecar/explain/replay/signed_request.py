@@ -4,13 +4,8 @@ That policy wrote the record, so the record says more than it says to a new poli
 parent decision if the policy accepted one, and the model if the gate knew it.
 """
 
-import json
-
-from msgspec import UNSET
-
 from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord
 from sidecar.core.request import requested_model
-from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.replay.recorded_request import RecordedRequest
@@ -34,7 +29,7 @@ class SignedRequest(RecordedRequest):
     ) -> None:
         listed = [name.decode() for name in policy.audit_policy.headers]
         super().__init__(record, listed, table, policy)
-        model = "" if record.annotations is UNSET else record.annotations.get(MODEL_ANNOTATION, "")
+        model = "" if policy.sources.lists_sources else self.annotation(MODEL_ANNOTATION)
         is_exact = model.isascii() and "\\" not in model and len(model) < requested_model.NAME_MAX
         # The recorder also takes the model from such a path, but policies do not.
         is_of_path = record.path.encode().startswith(requested_model.MODEL_PATHS)
@@ -42,13 +37,9 @@ class SignedRequest(RecordedRequest):
         if self._model and model_line is not None:
             self._lines = {**self._lines, model_line: self._model}
 
-    def head(self) -> RequestHead:
-        """Return the head of the request, with the model from its body."""
-        head = super().head()
-        if self._model and self._policy.sources.max_bytes:
-            fields = (("model", json.dumps(self._model).encode()),)
-            head.invocation = self._policy.sources.combine(head, (fields,), is_form=False)
-        return head
+    def model_in_body(self) -> str:
+        """Return the model that the record names."""
+        return self._model
 
     def model(self) -> str:
         """Return the model that the request asked for."""

@@ -14,6 +14,8 @@ from sidecar.core.log import record
 from sidecar.core.objects.epoch import Scope
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.request.head import RequestHead
+from sidecar.core.request.source_body import ModelBody
+from sidecar.core.request.sources import Sources
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.explain.replay import signed_replay
@@ -32,7 +34,9 @@ def head(method="POST", path="/v1/chat", *lines, model=None):
     made = RequestHead(method.encode(), path.encode(), path.encode(), lines)
     made.has_body = method == "POST"
     if model is not None:
-        made.model = model
+        made.invocation = Sources(ModelBody(1024)).combine(
+            made, ((("model", b'"%b"' % model),),), is_form=False
+        )
     return made
 
 

@@ -11,7 +11,8 @@ from sidecar.explain.replay.flips import Flips, Group, Kind, Tally
 
 ASSUMPTIONS = (
     "a valid lease, no halt, each recorded header sent once and in one spelling, parent decisions "
-    "that are recent enough, and no body that names another model than the header"
+    "that are recent enough, no body that names another model than the header, and no other models "
+    "or tools than the records name"
 )
 LISTED = (Kind.LOOSER, Kind.TIGHTER, Kind.OBSERVED, Kind.MOVED)
 

@@ -59,6 +59,10 @@ class LoggedRequest(PartialRequest):
         """Return the query of the request."""
         return self._entry.target.partition("?")[2] if self._entry.has_query else super().query()
 
+    def has_query(self) -> bool:
+        """Return whether the log shows the query, or shows that there was none."""
+        return self._entry.has_query
+
     def wall(self) -> int:
         """Return the time of the request, in nanoseconds since 1970."""
         self.varies = True
