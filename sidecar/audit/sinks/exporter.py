@@ -5,10 +5,12 @@ Error texts contain no address and no secret, because /v1/state shows them.
 
 import ssl
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, runtime_checkable
 
 from sidecar.audit.sinks.feed import Entry
 from sidecar.credentials import CredentialError
+
+ANSWER_MAX = 200  # characters of a receiver's message that are logged
 
 T = TypeVar("T")
 
@@ -35,7 +37,7 @@ class TooLargeError(RefusedError):
 
 
 class BadDataError(RefusedError):
-    """The receiver will never accept this batch. A batch of one record is left out.
+    """The receiver rejects the records of this batch. They may be left out; see `lookahead.py`.
 
     Args:
         why: The problem.
@@ -44,7 +46,7 @@ class BadDataError(RefusedError):
 
     def __init__(self, why: str, answer: str = "") -> None:
         super().__init__(why)
-        self.answer = answer
+        self.answer = answer[:ANSWER_MAX]
 
 
 class MissingRecordsError(SinkError):
@@ -109,3 +111,11 @@ class Exporter(Protocol):
 
     async def close(self) -> None:
         """Close all connections."""
+
+
+@runtime_checkable
+class Selective(Protocol):
+    """An exporter that acknowledges some records without asking the receiver."""
+
+    def is_exported(self, entry: Entry) -> bool:
+        """Return whether the receiver certainly gets something for this record."""

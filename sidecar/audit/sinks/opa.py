@@ -18,12 +18,13 @@ Source: Open Policy Agent; "Decision Logs".
 
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
+from http import HTTPStatus
 from typing import Any
 
 import msgspec
 
 from sidecar import __version__
-from sidecar.audit.sinks.exporter import Thread
+from sidecar.audit.sinks.exporter import BadDataError, Thread
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.http_post import HttpPost
 from sidecar.config import sections
@@ -44,7 +45,9 @@ class OpaPost:
     """
 
     def __init__(self, settings: sections.Sink, service: str, thread: Thread) -> None:
-        self._post = HttpPost(settings, CONTENT_TYPE, thread)
+        # A required sink of this kind promises each record, so it waits for a rejected one.
+        check_answer = None if settings.required else _check_answer
+        self._post = HttpPost(settings, CONTENT_TYPE, thread, check_answer)
         self._service = service
 
     async def send(self, log: str, entries: Sequence[Entry]) -> int:
@@ -55,6 +58,11 @@ class OpaPost:
     async def close(self) -> None:
         """Close the connections."""
         await self._post.close()
+
+
+def _check_answer(status: int, body: bytes) -> None:
+    if status in (HTTPStatus.BAD_REQUEST, HTTPStatus.UNPROCESSABLE_ENTITY):
+        raise BadDataError(f"answered {status}", body.decode(errors="replace").strip())
 
 
 def encode(service: str, log: str, entries: Sequence[Entry]) -> bytes:

@@ -9,8 +9,8 @@
   some records are therefore sent again. More frequent writes would compete with the journal for the
   disk.
 * If the cursor file is unusable, or ahead of the log, nothing is sent.
-* A batch that the receiver rejects is halved. A single rejected record is left out, and counts as a
-  failed attempt. A receiver that rejects all records therefore gets one after each pause, and a
+* A batch that the receiver rejects is halved. `lookahead.py` decides which rejected records are
+  left out, and no pause follows them. If the receiver accepts no record, none is left out, so a
   required sink falls behind.
 * For a required sink, a batch counts as rejected also if the receiver acknowledges it but says that
   it has discarded records. The records that it kept are then sent again with the halves.
@@ -18,7 +18,7 @@
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -29,12 +29,14 @@ from sidecar.audit.sinks.exporter import (
     Exporter,
     MissingRecordsError,
     RefusedError,
+    Selective,
     SinkError,
     Thread,
     TooLargeError,
 )
-from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch
+from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch, Entry
 from sidecar.audit.sinks.lag import SinkLag
+from sidecar.audit.sinks.lookahead import Lookahead
 from sidecar.audit.sinks.refusals import RefusedRange
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.clock import Clock
@@ -107,6 +109,9 @@ class LogShipper:
         self._is_ending = asyncio.Event()
         self._received = 0  # records that the receiver had when it asked for the log again
         self._refused_ranges: list[RefusedRange] = []  # not stored yet
+        self._unreported: dict[str, object] = {}  # about the first record that was left out
+        self._unreported_records = 0
+        self._lookahead = Lookahead(self._read, self._send, self._is_exported, clock)
         self._limit = BATCH_RECORDS
         self._pause_s = PAUSE_MIN_S
         self._stored: tuple[int, int] = (0, 0)  # seq, boot ns
@@ -177,29 +182,26 @@ class LogShipper:
             await self.is_idle.wait()
 
     async def _ship_batch(self, position: Cursor) -> None:
-        """Send one batch and move the cursor after it."""
+        """Send one batch and move the cursor after it, or pause after a failure."""
         wait_s = 0.0
         try:
-            folder, size, limit = self._signed_size.folder, self._signed_size.size, self._limit
-            batch = await self._thread(lambda: feed.read(folder, position, size, limit))
-            position = self._report_pruned(batch)
-            answer = await self._send(batch)
-            if answer is None:
-                self.cursor = position
+            if (after := self._lookahead.pass_delivered(position)) is not None:
+                self.records += after.seq - position.seq
+                self._on_sending(after)
+            elif (after := await self._send_next(position)) is None:
                 return
             # Move the cursor before the next await. If the task is cancelled there, the batch is
             # not sent again.
-            self.cursor = position = batch.after
-            self._lag.acknowledged(position.seq)
-            if isinstance(answer, BadDataError):
-                self._on_bad_data(batch, answer)
-            else:
-                self._on_acknowledged(batch, answer)
-            await self._store_cursor(position, is_complete=position.seq >= self._signed_size.size)
+            self.cursor = after
+            self._lag.acknowledged(after.seq)
+            await self._store_cursor(after, is_complete=after.seq >= self._signed_size.size)
         except MissingRecordsError as error:
-            position, self._received = cursor.start_of(self.log), error.received
+            self._received = error.received
             self._on_failure(str(error))
-            await self._forget_cursor(position)
+            await self._forget_cursor(cursor.start_of(self.log))
+        except BadDataError as error:
+            self.refused += 1
+            self._on_failure(str(error), answer=error.answer)
         except SinkError as error:
             self.refused += isinstance(error, RefusedError)
             wait_s = min(error.wait_s, WAIT_MAX_S)
@@ -210,52 +212,72 @@ class LogShipper:
             self._on_failure(error.strerror or type(error).__name__)
         except Exception as error:  # noqa: BLE001 (a receiver must not be able to end the sidecar)
             self._on_failure(f"{type(error).__name__} while sending")
-        self.cursor = position  # set before the pause, because the task may be cancelled there
-        if self.problem:
-            await self._pause(wait_s)
+        else:
+            return
+        await self._pause(wait_s)
 
-    async def _send(self, batch: Batch) -> int | BadDataError | None:
-        """Send a batch.
-
-        Returns:
-            How many records of an acknowledged batch the receiver discarded; or why it rejected
-            the only record; or None if the records have to be sent in smaller batches.
-        """
+    async def _send_next(self, position: Cursor) -> Cursor | None:
+        """Send the next batch; return its end, or None if its records have to be sent again."""
+        batch = await self._read(position, self._lookahead.batch_size(position, self._limit))
+        self.cursor = self._report_pruned(batch)
         count = len(batch.entries)
-        if not count:  # the remaining records are not signed yet
-            return 0
+        try:
+            # The batch is empty if the records that remain after pruning are not signed yet.
+            discarded = await self._send(batch.entries) if count else 0
+        except TooLargeError:
+            if count == 1:
+                raise
+        except BadDataError as error:
+            if await self._lookahead.may_leave_out(batch, error):
+                self._on_left_out(batch, error)
+                return batch.after
+        else:
+            self._on_acknowledged(batch, discarded)
+            return batch.after
+        self._limit = max(1, count // 2)
+        return None
+
+    async def _read(self, position: Cursor, records: int) -> Batch:
+        folder, size = self._signed_size.folder, self._signed_size.size
+        return await self._thread(lambda: feed.read(folder, position, size, records))
+
+    async def _send(self, entries: Sequence[Entry]) -> int:
+        """Send records; return how many the receiver discarded although it acknowledged them."""
         try:
             async with asyncio.timeout(self._timeout_s):
-                return self._check_discarded(await self._exporter.send(self.log, batch.entries))
+                discarded = await self._exporter.send(self.log, entries)
         except TimeoutError:
             raise SinkError(f"no answer within {self._timeout_s:g} s") from None
-        except (TooLargeError, BadDataError) as error:
-            if count > 1:
-                self._limit = count // 2
-                return None
-            if isinstance(error, BadDataError):
-                return error
-            raise
-
-    def _check_discarded(self, count: int) -> int:
-        if count and self._is_required:
+        if discarded and self._is_required:
             raise BadDataError("answered partial_success")
-        return count
+        return discarded
 
-    def _on_bad_data(self, batch: Batch, error: BadDataError) -> None:
+    def _is_exported(self, entry: Entry) -> bool:
+        exporter = self._exporter
+        return not isinstance(exporter, Selective) or exporter.is_exported(entry)
+
+    def _on_left_out(self, batch: Batch, error: BadDataError) -> None:
         self.refused += 1
-        self._count_dropped(batch, 1, why=str(error), answer=error.answer)
-        # The problem is not reported again. It ends with the next acknowledged batch.
         self.failures += 1
+        records = max(1, sum(map(self._is_exported, batch.entries)))
+        self._count_dropped(batch, records)
+        # One line reports many records, so that a long run does not flood the log.
+        self._unreported_records += records
+        self._unreported = self._unreported or {
+            "from": batch.before.seq, "why": str(error), "answer": error.answer,
+        }  # fmt: skip
         self.problem = f"{error} to a record, which was left out"
 
-    def _count_dropped(self, batch: Batch, records: int, **fields: str) -> None:
-        first = batch.before.seq
+    def _report_left_out(self) -> None:
+        if self._unreported:
+            self._report(LOST, self.log, {"records": self._unreported_records, **self._unreported})
+            self._unreported, self._unreported_records = {}, 0
+
+    def _count_dropped(self, batch: Batch, records: int) -> None:
         self.dropped += records
         self._refused_ranges = refusals.add(
-            self._refused_ranges, [RefusedRange(first, batch.after.seq - 1, records)]
+            self._refused_ranges, [RefusedRange(batch.before.seq, batch.after.seq - 1, records)]
         )
-        self._report(LOST, self.log, {"records": records, "from": first, **fields})
 
     def _report_pruned(self, batch: Batch) -> Cursor:
         lost = min(batch.skipped, batch.before.seq - self._received)
@@ -274,17 +296,25 @@ class LogShipper:
         self.records += max(0, len(batch.entries) - dropped)
         if dropped:
             self._count_dropped(batch, dropped)
-        self._limit = min(2 * self._limit, BATCH_RECORDS)
+            self._report(LOST, self.log, {"records": dropped, "from": batch.before.seq})
+        if self._lookahead.on_acknowledged(batch, dropped):
+            self._limit = min(2 * self._limit, BATCH_RECORDS)
+            self._on_sending(batch.after)
+
+    def _on_sending(self, position: Cursor) -> None:
+        self._report_left_out()
         self._pause_s = PAUSE_MIN_S
         if self.problem:
             self.problem = ""
-            self._report(SENDING, self.log, {"seq": batch.after.seq})
+            self._report(SENDING, self.log, {"seq": position.seq})
 
-    def _on_failure(self, problem: str) -> None:
+    def _on_failure(self, problem: str, **fields: str) -> None:
+        self._report_left_out()
+        self._lookahead.on_failure()
         self.failures += 1
         if problem != self.problem:
             self.problem = problem
-            self._report(FAILING, self.log, {"why": problem})
+            self._report(FAILING, self.log, {"why": problem, **fields})
 
     async def _pause(self, wait_s: float) -> None:
         (random_byte,) = self._draw(1)
@@ -304,6 +334,7 @@ class LogShipper:
             is_complete or boot - stored_ns >= STORE_PERIOD_MS * NS_PER_MS
         ):
             return
+        self._report_left_out()
         if refused := self._refused_ranges:  # before the cursor, which has passed them
             await self._thread(lambda: refusals.store(self._path, refused))
             self._refused_ranges = []

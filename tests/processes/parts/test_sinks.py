@@ -153,6 +153,22 @@ async def test_a_required_sink_that_discards_each_record_holds_the_gate(
     assert sink.records + sink.dropped == 60
 
 
+async def test_a_required_sink_that_discards_its_only_record_holds_the_gate(
+    tmp_path, receiver, monkeypatch
+):
+    """With little traffic, the sink would keep up if it left out each record."""
+    read = clock.now
+    monkeypatch.setattr(clock, "now", lambda: Now(read().boot, world.now().wall))
+    make_journal(tmp_path / "audit", 1, 1)
+    discarded = {"rejected_log_records": 1}
+    receiver.body = ExportLogsServiceResponse(partial_success=discarded).SerializeToString()
+    rig = Rig(tmp_path, settings("otlp", receiver.url, required=True, max_lag_ms=200))
+    async with rig.running(), asyncio.timeout(10):
+        while not rig.gate.snapshot.holds:
+            await asyncio.sleep(0.005)
+    assert rig.sinks.sinks[0].dropped == 0
+
+
 async def test_a_sink_that_is_not_required_holds_nothing(
     tmp_path: Path, receiver: Receiver
 ) -> None:

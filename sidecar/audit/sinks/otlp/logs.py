@@ -29,7 +29,7 @@ from opentelemetry.proto.logs.v1.logs_pb2 import (
 from sidecar import __version__
 from sidecar.audit.sinks.exporter import Thread
 from sidecar.audit.sinks.feed import Entry
-from sidecar.audit.sinks.otlp.export_post import ExportPost
+from sidecar.audit.sinks.otlp.export_post import export_post
 from sidecar.config import sections
 
 SCOPE = "epochgate.audit"
@@ -49,12 +49,12 @@ class OtlpPost:
     """
 
     def __init__(self, settings: sections.Sink, service: str, thread: Thread) -> None:
-        self._post = ExportPost(settings, thread)
+        self._post = export_post(settings, thread)
         self._service = service
 
     async def send(self, log: str, entries: Sequence[Entry]) -> int:
         """Send records; see `Exporter.send`."""
-        answer = await self._post.send(lambda: encode(self._service, log, entries), len(entries))
+        answer = await self._post.send(lambda: encode(self._service, log, entries))
         return min(_count_dropped(answer), len(entries))
 
     async def close(self) -> None:

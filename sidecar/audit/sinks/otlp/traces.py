@@ -30,10 +30,11 @@ from sidecar.audit.sinks.exporter import Thread
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.otlp import logs
 from sidecar.audit.sinks.otlp.ended_requests import EndedRequest, EndedRequests
-from sidecar.audit.sinks.otlp.export_post import ExportPost
+from sidecar.audit.sinks.otlp.export_post import export_post
 from sidecar.config import sections
 from sidecar.core.instant import NS_PER_MS, NS_PER_US
-from sidecar.core.log.record import AUTHZ_ANNOTATION, DecisionRecord
+from sidecar.core.log import record
+from sidecar.core.log.record import AUTHZ_ANNOTATION, DecisionRecord, OutcomeRecord
 from sidecar.core.reason import BY_CODE, Reason
 
 INTERRUPTED = "interrupted"  # the outcome of a request whose process was killed
@@ -61,7 +62,7 @@ class OtlpTracesPost:
     def __init__(
         self, settings: sections.Sink, service: str, folders: Mapping[str, Path], thread: Thread
     ) -> None:
-        self._post = ExportPost(settings, thread)
+        self._post = export_post(settings, thread)
         self._service = service
         self._requests = {log: EndedRequests(folder) for log, folder in folders.items()}
         self._thread = thread
@@ -71,8 +72,15 @@ class OtlpTracesPost:
         ended = await self._thread(lambda: list(self._requests[log].find(entries)))
         if not ended:
             return 0
-        answer = await self._post.send(lambda: encode(self._service, log, ended), len(entries))
+        answer = await self._post.send(lambda: encode(self._service, log, ended))
         return min(_count_dropped(answer), len(ended))
+
+    def is_exported(self, entry: Entry) -> bool:
+        """Return whether a request ends with this record; see `Selective`."""
+        parsed = record.parse(entry.line)
+        if isinstance(parsed, DecisionRecord):
+            return parsed.decision == "deny"
+        return isinstance(parsed, OutcomeRecord)
 
     async def close(self) -> None:
         """Close the connections."""

@@ -62,28 +62,15 @@ async def test_no_record_is_left_out_if_the_receiver_refuses_every_request(rig, 
     assert ("check url" in rig.shipper.problem) == (status == 400)
 
 
-async def test_a_receiver_that_rejects_all_records_gets_one_after_each_pause(
-    rig, receiver, monkeypatch
-):
-    """Otherwise, a required sink would keep up without storing anything."""
-    cursors = []
-
-    async def pause(_):
-        cursors.append(rig.shipper.cursor.seq)
-
-    monkeypatch.setattr(rig.shipper, "_pause", pause)
-    receiver.always = lambda body: 400 if body else 422  # some servers refuse empty requests
-    await rig.run()
-    assert cursors == list(range(1, 11))
-    assert (rig.shipper.records, rig.shipper.dropped) == (0, 10)
-
-
-async def test_a_rejected_span_is_left_out_too(folder, receiver, clock):
+async def test_no_span_is_left_out_if_the_receiver_rejects_all_spans(folder, receiver, clock):
     exporter = OtlpTracesPost(
         settings("otlp-traces", receiver.url), "chat", {ORIGIN: folder}, in_thread("test")
     )
     receiver.always = lambda body: 400 if body else 200
     rig = ShipperRig(folder, exporter, clock)
+    await rig.run(lambda: rig.shipper.failures >= 3)
+    assert rig.shipper.dropped == 0
+    receiver.always = lambda _: 200
     await rig.run()
     await exporter.close()
-    assert rig.shipper.dropped == 10
+    assert (rig.shipper.records, rig.shipper.dropped) == (10, 0)
