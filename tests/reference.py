@@ -231,7 +231,8 @@ def configuration():
     for kind, fields in keys.KINDS.items():
         lines += ["", f"## {kind}", "", _keys(fields)]
     names = {Unit.PEERS: "sync.peers[], peers[]", Unit.FILES: "integrity.files[]",
-             Unit.WITNESSES: "audit.witnesses[]", Unit.SINKS: "audit.sinks[]"}  # fmt: skip
+             Unit.WITNESSES: "audit.witnesses[]", Unit.SINKS: "audit.sinks[]",
+             Unit.HEADERS: "audit.sinks[].headers[]"}  # fmt: skip
     for unit, (fields, _, most) in keys.TABLES.items():
         lines += ["", f"## {names[unit]}", "", f"At most {most} entries.", "", _keys(fields)]
     return "\n".join(lines) + "\n"

@@ -133,6 +133,10 @@ class _Inspection:
                 secret.load()
             if tls is not None and all(readable):
                 tls.check()
+            for index, header in enumerate(server.headers if isinstance(server, Sink) else ()):
+                file = header.secret_file
+                if file and self.is_readable(f"{key}.headers[{index}].valueFile", file.path):
+                    file.load()
         except ValueError as error:
             self._add(self.found.errors, key, str(error))
 

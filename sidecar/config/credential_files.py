@@ -35,7 +35,7 @@ class SecretFile:
     """A file that contains only a password or a token.
 
     Attributes:
-        key: The configuration key: passwordFile or tokenFile.
+        key: The configuration key: passwordFile, tokenFile or valueFile.
         path: The file.
     """
 
@@ -61,11 +61,13 @@ class SecretFile:
         except UnicodeDecodeError:
             raise ValueError(f"{self.key} {self.path}: is not UTF-8 text") from None
         text = "\n".join(line for line in lines if line.strip()) or lines[0]
-        if self.key == "tokenFile" or not text.isprintable():
+        if self.key != "passwordFile" or not text.isprintable():
             text = text.strip()
         wrong = _wrong_secret(text)
         if wrong:
-            what = "the password" if self.key == "passwordFile" else "the token"
+            what = {"passwordFile": "the password", "valueFile": "the value"}.get(
+                self.key, "the token"
+            )
             raise ValueError(
                 f"{self.key} {self.path}: must contain only {what}, in one line, but {wrong}"
             )

@@ -1,4 +1,4 @@
-"""The keys of the entries in lists: peers, measured files, witnesses and audit sinks."""
+"""The keys of the entries in lists: peers, measured files, witnesses, audit sinks and headers."""
 
 from sidecar.config.field import Field, Unit
 
@@ -57,6 +57,17 @@ WITNESS: tuple[Field, ...] = (
     Field("url", Unit.HTTP, "Base URL of the witness: `http://host[:port][/path]`.", required=True),
 )
 
+HEADER: tuple[Field, ...] = (
+    Field("name", Unit.TEXT, "Name of the header, such as `X-Scope-OrgID`.", required=True),
+    Field(
+        "value",
+        Unit.TEXT,
+        "Its value, which must not be a secret: `config show` prints it, and the audit log "
+        "records it.",
+    ),
+    Field("valueFile", Unit.FILE, "File that contains only the value. Use it for secrets."),
+)
+
 SINK: tuple[Field, ...] = (
     Field("name", Unit.NAME, "Short name of this sink in metrics and logs.", required=True),
     Field(
@@ -94,16 +105,20 @@ SINK: tuple[Field, ...] = (
         100,
         5 * _MINUTE,
     ),
-    Field("username", Unit.TEXT, "For `redis`: ACL user. It can also be part of `url`."),
     Field(
-        "passwordFile", Unit.FILE, "For `redis`: file that contains only the password of the user."
+        "username",
+        Unit.TEXT,
+        "For `redis`: ACL user, which can also be part of `url`. For the kinds that use HTTP: user "
+        "for Basic authentication.",
     ),
+    Field("passwordFile", Unit.FILE, "File that contains only the password of the user."),
     Field(
         "tokenFile",
         Unit.FILE,
         "For `http`, `otlp`, `otlp-traces` and `log-store`: file that contains only the bearer "
         "token.",
     ),
+    Field("headers", Unit.HEADERS, "For the kinds that use HTTP: further headers of each request."),
     *_TLS,
     Field(
         "maxLen",

@@ -41,6 +41,7 @@ class Unit(Enum):
     FILES = "files"
     WITNESSES = "witnesses"
     SINKS = "sinks"
+    HEADERS = "headers"
     SINK_KIND = "sink kind"
     HIDEABLE = "what to hide"
     HOST = "host name"
@@ -110,7 +111,7 @@ class Field:
             return "true" if value else "false"
         if self.is_list and self.unit is not Unit.PORTS and isinstance(value, tuple):
             return f"[{', '.join(map(str, value))}]"
-        lists = (Unit.PORTS, Unit.FILES, Unit.WITNESSES, Unit.SINKS)
+        lists = (Unit.PORTS, Unit.FILES, Unit.WITNESSES, Unit.SINKS, Unit.HEADERS)
         if self.unit in lists and isinstance(value, tuple):
             return show_ports(value)
         if self.unit is Unit.WORKERS and value == 0:

@@ -8,7 +8,7 @@ import re
 from collections.abc import Mapping
 
 from sidecar.config import sections
-from sidecar.config.entry_keys import MEASURED, PEER, SINK, WITNESS
+from sidecar.config.entry_keys import HEADER, MEASURED, PEER, SINK, WITNESS
 from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, WHEN_FULL, Field, Unit
 from sidecar.config.roles.console import CONSOLE, CONSOLE_FIELDS
 from sidecar.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
@@ -22,6 +22,7 @@ PORTS_MAX = 64  # ports, ranges or other single values in one list
 WITNESSES_MAX = 15  # a checkpoint has at most 16 signatures, one of them by the log itself
 FILES_MAX = 16  # all digests must fit into a report; a folder counts as one file
 WORKERS_MAX = 64
+SINK_HEADERS_MAX = 16
 SINKS_MAX = 8  # each sink reads the whole log
 
 _SECOND = 1000
@@ -70,6 +71,7 @@ TABLES: Mapping[Unit, tuple[tuple[Field, ...], int, int]] = {
     Unit.FILES: (MEASURED, 0, FILES_MAX),
     Unit.WITNESSES: (WITNESS, 0, WITNESSES_MAX),
     Unit.SINKS: (SINK, 0, SINKS_MAX),
+    Unit.HEADERS: (HEADER, 0, SINK_HEADERS_MAX),
 }
 
 _TRUST = Field(

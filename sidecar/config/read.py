@@ -267,6 +267,8 @@ class _ConfigReader:
         _, least, most = TABLES[field.unit]
         if not isinstance(node, Items) or not least <= len(node.items) <= most:
             message = f"must be a list of {least} to {most} {field.unit.value}"
+            if field.unit is Unit.HEADERS:  # other programs take them as keys and values
+                message += ", such as [{name: X-Scope-OrgID, value: team-a}]"
             self.problems.append(Problem(path, message, node.origin))
             return None
         read = [self._read_table(field, item, f"{path}[{i}]") for i, item in enumerate(node.items)]
@@ -288,10 +290,7 @@ class _ConfigReader:
             item = node.items.get(key.path)
             inner = f"{path}.{key.path}"
             if item is not None:
-                values[key.path] = self._read_scalar(key, item, inner)
-                if isinstance(item, Scalar) and values[key.path] is not None:
-                    shown = value.show_entry(key, item.text or "", values[key.path])
-                    self.origins.append(Setting(inner, shown, item.origin))
+                values[key.path] = self._read_entry_value(key, item, inner)
             elif key.required:
                 self.problems.append(Problem(inner, f"is required: {key.about}", node.origin))
         if len(self.problems) > before:
@@ -306,6 +305,15 @@ class _ConfigReader:
             self.problems.append(Problem(path, str(error), node.origin))
             return None
         return made
+
+    def _read_entry_value(self, key: Field, node: Node, path: str) -> object | None:
+        if key.unit in TABLES:
+            return self._read_tables(key, node, path)
+        read = self._read_scalar(key, node, path)
+        if isinstance(node, Scalar) and read is not None:
+            shown = value.show_entry(key, node.text or "", read)
+            self.origins.append(Setting(path, shown, node.origin))
+        return read
 
     def _set_audit_folder(self) -> None:
         state = self.values.get("state.dir")

@@ -124,6 +124,26 @@ SINK_TIMEOUT_MS = 5_000
 
 
 @dataclass(frozen=True, slots=True)
+class SinkHeader:
+    """A header that a sink sends with each request.
+
+    Attributes:
+        name: Name of the header.
+        value: Its value, or None if a file contains it.
+        value_file: File that contains the value, or None.
+    """
+
+    name: str
+    value: str | None = None
+    value_file: Path | None = None
+
+    @property
+    def secret_file(self) -> SecretFile | None:
+        """The file that contains the value, or None."""
+        return None if self.value_file is None else SecretFile("valueFile", self.value_file)
+
+
+@dataclass(frozen=True, slots=True)
 class Sink:
     """A system to which the audit log is copied in the background.
 
@@ -134,13 +154,14 @@ class Sink:
         required: Whether the gate closes while the sink is more than max_lag_ms behind (EG703).
         max_lag_ms: How long a record may wait for a required sink; 0: without limit.
         timeout_ms: Maximum time to wait for a response; then the same records are sent again.
-        username: Redis ACL user, or None.
-        password_file: File that contains the password (redis), or None.
+        username: Redis ACL user, or user for Basic authentication, or None.
+        password_file: File that contains the password of this user, or None.
         token_file: File that contains the bearer token (http, otlp, log-store), or None.
         ca_file: Certificates to trust for this sink, or None for those of the system.
         cert_file: Client certificate with its chain, or None.
         key_file: Private key of the client certificate, or None if `cert_file` contains it.
         max_len: Approximate number of records that a Redis stream keeps; 0: all.
+        headers: Further headers of each HTTP request.
     """
 
     name: str
@@ -156,6 +177,7 @@ class Sink:
     max_len: int = 0
     password_file: Path | None = None
     token_file: Path | None = None
+    headers: tuple[SinkHeader, ...] = ()
 
     @property
     def copies_log(self) -> bool:

@@ -167,7 +167,7 @@ def http_url(text: str) -> bool:
     if parts.username is not None or parts.password is not None:
         raise ValueError(
             "must not contain a user or password, because this file is printed and copied; use "
-            "tokenFile"
+            "tokenFile, or username and passwordFile"
         )
     host = parts.hostname or ""
     known = (_IPV6 if ":" in host else _HOST).fullmatch(host)

@@ -9,21 +9,24 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from sidecar.config import units
+from sidecar.config import sink_headers, units
 from sidecar.config.as_written import spellings
 from sidecar.config.field import AUTO, WORDS, Field, Unit
 from sidecar.config.sections import SINK_TIMEOUT_MS, MeasuredFile, PeerAddress, Sink, WitnessAddress
 
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
 _PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")
+_HTTP_KEYS = (
+    "url", "username", "passwordFile", "tokenFile", "headers", "caFile", "certFile", "keyFile",
+)  # fmt: skip
 # The keys that each kind of sink has in addition to `_EVERY_SINK`.
 _SINK_KEYS = {
     "redis": ("url", "username", "passwordFile", "caFile", "certFile", "keyFile", "maxLen"),
-    "http": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
-    "otlp": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
-    "otlp-traces": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
+    "http": _HTTP_KEYS,
+    "otlp": _HTTP_KEYS,
+    "otlp-traces": _HTTP_KEYS,
     "stdout": (),
-    "log-store": ("url", "tokenFile", "caFile", "certFile", "keyFile"),
+    "log-store": _HTTP_KEYS,
 }
 _EVERY_SINK = ("name", "kind", "required", "maxLag", "timeout")
 _READERS: Mapping[Unit, Callable[[str], object]] = {
@@ -122,6 +125,9 @@ def check_files(server: PeerAddress | Sink) -> PeerAddress | Sink:
     secret = None if server.secret_file is None else server.secret_file.load()
     if server.tls_files is not None:
         server.tls_files.check()
+    for header in server.headers if isinstance(server, Sink) else ():
+        if header.secret_file is not None:
+            header.secret_file.load()
     return replace(server, password=secret) if isinstance(server, PeerAddress) else server
 
 
@@ -149,6 +155,8 @@ def sink(values: Mapping[str, Any]) -> Sink:
     if user and values.get("username", user) != user:
         raise ValueError("username differs from the user in url; remove one of them")
     _check_tls(values, "rediss:// or https://", tls=tls)
+    if kind != "redis":
+        sink_headers.check_together(values)
     return Sink(
         name=values["name"],
         kind=kind,
@@ -163,6 +171,7 @@ def sink(values: Mapping[str, Any]) -> Sink:
         max_len=values.get("maxLen", 0),
         password_file=values.get("passwordFile"),
         token_file=values.get("tokenFile"),
+        headers=values.get("headers", ()),
     )
 
 
@@ -186,5 +195,6 @@ MAKERS: Mapping[Unit, Callable[[Mapping[str, Any]], object]] = {
     Unit.PEERS: peer,
     Unit.FILES: lambda values: MeasuredFile(**values),
     Unit.SINKS: sink,
+    Unit.HEADERS: sink_headers.header,
     Unit.WITNESSES: lambda values: WitnessAddress(**values),
 }

@@ -10,10 +10,13 @@
 Redirects are not followed, so that records go only to the configured address.
 """
 
+import base64
 import email.utils
 import gzip
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from http import HTTPStatus
 
 import aiohttp
 
@@ -32,6 +35,13 @@ CONNECTIONS = 4
 GZIP_LEVEL = 1  # a third of the size for a tenth of the time of level 9
 TOO_LARGE = 413
 _LATER = frozenset({408, 425, 429})
+
+
+@dataclass(frozen=True, slots=True)
+class _Answer:
+    status: int
+    headers: Mapping[str, str]
+    body: bytes
 
 
 class HttpPost:
@@ -59,6 +69,13 @@ class HttpPost:
             "Content-Encoding": "gzip",
             "User-Agent": f"epochgate/{__version__}",
         }
+        self._header_files: dict[str, credentials.Credential[str]] = {}
+        for header in settings.headers:
+            if header.secret_file is None:
+                self._headers[header.name] = header.value or ""
+            else:
+                self._header_files[header.name] = credentials.shared(header.secret_file)
+        self._username = settings.username
         self._login = credentials.Login(settings)
         self._thread = thread
         self._check_answer = check_answer
@@ -78,21 +95,37 @@ class HttpPost:
             # Read for each request, because the token is part of it. A new TLS context needs a new
             # connection.
             access = await self._login.current()
+            secrets = {name: await file.current() for name, file in self._header_files.items()}
         except credentials.CredentialError as error:
             raise SinkError(str(error)) from None
-        headers = self._headers
+        answer = await self._post(body, access, secrets)
+        if answer.status == HTTPStatus.UNAUTHORIZED and (trimmed := access.trimmed()):
+            answer = await self._post(body, trimmed, secrets)
+        if self._check_answer is not None:
+            self._check_answer(answer.status, answer.body)
+        _check_status(answer.status, answer.headers)
+        return answer.body
+
+    def _authorization(self, secret: str) -> str:
+        if self._username is None:
+            return f"Bearer {secret}"
+        return f"Basic {base64.b64encode(f'{self._username}:{secret}'.encode()).decode()}"
+
+    async def _post(
+        self, body: bytes, access: credentials.Access, secrets: Mapping[str, str]
+    ) -> _Answer:
         if access.secret is not None:
-            headers = {**headers, "Authorization": f"Bearer {access.secret}"}
+            secrets = {**secrets, "Authorization": self._authorization(access.secret)}
+        headers = {**self._headers, **secrets}
         try:
             async with self._open_session().post(
                 self._url, data=body, headers=headers, allow_redirects=False,
                 ssl=access.tls or True,
             ) as answer:  # fmt: skip
                 response_body = await _read_limited(answer.content)
-                if self._check_answer is not None:
-                    self._check_answer(answer.status, response_body)
-                _check_status(answer.status, answer.headers)
-                return response_body
+                if answer.status >= HTTPStatus.BAD_REQUEST:
+                    response_body = _hide(response_body, [access.secret or "", *secrets.values()])
+                return _Answer(answer.status, answer.headers, response_body)
         except aiohttp.ClientSSLError as error:
             why = (
                 credential_failure(error, tls=access.tls is not None)
@@ -131,6 +164,15 @@ async def _read_limited(content: aiohttp.StreamReader) -> bytes:
     body = b""
     while len(body) < ANSWER_BYTES and (piece := await content.read(ANSWER_BYTES - len(body))):
         body += piece
+    return body
+
+
+def _hide(body: bytes, secrets: Iterable[str]) -> bytes:
+    """Return an error of the receiver without the secrets that it repeats, because it is logged."""
+    # The last word of a header such as `Basic abc` may be repeated alone.
+    texts = {text for secret in secrets for text in (secret.strip(), *secret.split()[-1:]) if text}
+    for text in sorted(texts, key=len, reverse=True):
+        body = body.replace(text.encode(), b"*" * len(text.encode()))  # protobuf has lengths
     return body
 
 
