@@ -142,6 +142,13 @@ async def test_nothing_is_stored_without_the_token(served, pod, token):
     assert files_of(served.store.folder) == {}
 
 
+async def test_a_compressed_request_is_stored_only_if_it_is_complete(served, pod):
+    pod.write(1)
+    body, headers = gzip.compress(pod.body()), {"Content-Encoding": "gzip"}
+    assert (await served.post(body[:-1], **headers))[0] == 400
+    assert await served.post(body, **headers) == (200, {"stored_records": 1})
+
+
 async def test_the_size_of_a_request_is_limited_after_decompression(served):
     body = gzip.compress(bytes(upload.MAX_BYTES + 1))
     assert (await served.post(body, **{"Content-Encoding": "gzip"}))[0] == 413

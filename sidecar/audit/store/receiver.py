@@ -32,6 +32,8 @@ from sidecar.audit.store.store import FullError, GapError, Report, Store
 from sidecar.audit.store.stored_log import ConflictError
 from sidecar.audit.store.tokens import SHARED, Tokens
 from sidecar.core.reason import ProtocolError
+from sidecar.core.request.body.decompression import Decompressor
+from sidecar.core.request.body.problem import UnreadableError
 
 PATH = "/v1/records"
 REASONS = (
@@ -181,12 +183,18 @@ async def _read_body(request: web.Request) -> bytes:
     """Return the body after decompression."""
     body = bytearray()
     try:
+        coding = request.headers.get("Content-Encoding", "")
+        decompressor = Decompressor(coding.encode(errors="replace"))
         async with asyncio.timeout(READ_S):
-            async for piece in request.content.iter_chunked(64 * 1024):
-                body += piece
-                if len(body) > upload.MAX_BYTES:
-                    why = f"the request has more than {upload.MAX_BYTES} bytes"
-                    raise _RefusalError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "invalid", why)
+            async for data in request.content.iter_chunked(64 * 1024):
+                for piece in decompressor.feed(data):
+                    body += piece
+                    if len(body) > upload.MAX_BYTES:
+                        why = f"the request has more than {upload.MAX_BYTES} bytes"
+                        raise _RefusalError(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, "invalid", why)
+        decompressor.end()
+    except UnreadableError as error:
+        raise _RefusalError(HTTPStatus.BAD_REQUEST, "invalid", error) from None
     except TimeoutError:
         why = f"the request took more than {READ_S:g} s"
         raise _RefusalError(HTTPStatus.REQUEST_TIMEOUT, "invalid", why) from None
