@@ -19,6 +19,7 @@ from sidecar.config.yaml_document import Node
 from sidecar.core.rules.expression.environment import DECLARED, VARIABLES
 from sidecar.core.rules.expression.value_types import BOOL, INT, STRING, Type
 from sidecar.core.rules.policy_body import TEXT_MAX, ExpressionBody
+from sidecar.explain.policy.clause_names import CALL_NAMES
 
 # Replaces an invalid expression, so that reading can continue.
 _NOTHING = ExpressionBody(code=[], text=" ")
@@ -32,9 +33,11 @@ class Expressions(ManifestReader):
 
     Args:
         reader: The reader of the file. It gets all problems that are found here.
+        reads_tools: Whether the policy reads method and tool from bodies.
     """
 
-    def __init__(self, reader: ManifestReader) -> None:
+    def __init__(self, reader: ManifestReader, *, reads_tools: bool = False) -> None:
+        self._unread = () if reads_tools else sorted(CALL_NAMES)
         self.problems = reader.problems
         self.unmatchable = reader.unmatchable
         self.lines = reader.lines
@@ -77,6 +80,10 @@ class Expressions(ManifestReader):
         if wanted is not None and kind != wanted:
             hint = _HINTS.get((kind, wanted), "compare it with a value")
             self.add_problem(node.origin, path, f"is of type {kind}, must be {wanted}; {hint}")
+        for name in self._unread:
+            if ["name", name] in body.code:
+                problem = f"{name} needs spec.tools: {{from: jsonrpc, maxBytes: 64KiB}}"
+                self.add_problem(node.origin, path, f"{problem}, which reads it from the body")
         return body, kind
 
     def _uses_broken_variable(self, text: str) -> bool:

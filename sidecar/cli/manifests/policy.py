@@ -71,7 +71,7 @@ def body(reader: ManifestReader, root: Node, other: _ReadOther | None) -> Policy
     """
     name, spec = manifest.read_frame(reader, root, KIND)
     nodes = reader.mapping(spec, "spec", (), list(SPEC.keys))
-    expressions = Expressions(reader)
+    expressions = Expressions(reader, reads_tools=isinstance(nodes.get("tools"), Table))
     values: dict[str, Any] = {}
     # Variables first, because expressions above them in the file may use them.
     for key in sorted(nodes, key=lambda key: key != "variables"):

@@ -22,7 +22,7 @@ from sidecar.cli.manifests.loader import load, load_policy, load_routes
 from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_PATH, FILE, output_option
 from sidecar.cli.output import console
-from sidecar.cli.policy import cases, coverage, openapi
+from sidecar.cli.policy import cases, coverage, name_warnings, openapi
 from sidecar.cli.policy.cases import Result, Suite
 from sidecar.config.problem import Problem
 from sidecar.core import canonical
@@ -87,16 +87,22 @@ def check(places: tuple[Path, ...], output: str) -> None:
     The command reports all mistakes at once, each with its line and column. If you give a folder,
     the command checks all its .yaml and .yml files. It skips files of other kinds, and folders
     named `invalid`.
+
+    The command also warns about rules and budgets that do not limit models or tools as they seem
+    to. Give the route table together with its policy to get all of these warnings.
     """
+    loaded: dict[Path, tuple[str, bytes]] = {}
     rows: list[dict[str, object]] = []
     problems: list[Problem] = []
     for file in folders.find_some(places, loader.KINDS):
         try:
-            kind, raw = load(file)
+            kind, raw = loaded[file] = load(file)
         except ResourceError as error:
             problems += error.problems
         else:
             rows.append({"file": str(file), "kind": kind, **_size_and_digest(raw)})
+    for file, warning in name_warnings.of_files(loaded):
+        console.print_text(f"warning: {file}: {warning}", err=True)
     if rows:
         _print_rows(rows, output)
     if problems:

@@ -19,6 +19,10 @@ from sidecar.core.rules.routes import RouteTable
 from sidecar.explain.replay.fixture import Fixture
 
 OBSERVED = "the policy is in observe mode, so the request is forwarded"
+_RUNS = {
+    "nothing": "the rule has runs: nothing, so halts and budgets of models and tools do not apply",
+    "stored-output": "the rule has runs: stored-output, so a halt of any model denies the request",
+}
 
 EXAMPLE = """\b
 Example:
@@ -156,6 +160,8 @@ class Explanation:
                 yield special.detail
         else:
             yield f"rule {step.rule.name}: {_why(step)}"
+            if step.permits and step.rule.runs:
+                yield _RUNS[step.rule.runs]
         if self._decision.message:
             yield f"message to the client: {self._decision.message}"
         if self._decision.observed:

@@ -36,4 +36,4 @@ def deciding_names(body: PolicyBody) -> set[str]:
 
 def _names(expression: ExpressionBody, variables: Mapping[str, set[str]]) -> set[str]:
     own = [str(node[1]) for node in expression.code if node[0] == "name"]
-    return {name for one in own for name in variables.get(one, {one})}
+    return {name for one in own for name in (one, *variables.get(one, ()))}
