@@ -20,6 +20,7 @@ import msgspec
 from msgspec import UNSET
 
 from sidecar.core import canonical
+from sidecar.core.request.source_body import ModelBody, ToolsBody
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy import MAX_BYTES
 from sidecar.core.rules.policy_body import (
@@ -29,13 +30,14 @@ from sidecar.core.rules.policy_body import (
     RolloutBody,
     RuleBody,
 )
-from sidecar.explain.policy import effect
+from sidecar.explain.policy import clause_names, effect
 from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of, drain_ms
 from sidecar.explain.policy.overlap import OverlapIndex, RulePairs
 from sidecar.explain.policy.wording import difference_to_text, to_text
 
 SWAPPED_PAIRS_MAX = 100_000  # reversing the order of 448 rules swaps more
 
+_COMPARED_IN_PARTS = ("rules", "budgets", "model", "rollout", "tools", "variables")
 _EffectOf = Callable[[Any, Any], Effect]
 
 
@@ -78,7 +80,8 @@ def compare(old: PolicyBody, new: PolicyBody) -> list[Change]:
     """Return all differences: first those of the rules, then all others."""
     return [
         *_rules(old.rules, new.rules),
-        *_fields("", old, new, _OF_POLICY, ("rules", "budgets", "rollout", "variables")),
+        *_fields("", old, new, _OF_POLICY, _COMPARED_IN_PARTS),
+        *_declarations(old, new),
         *_variables(old, new),
         *_fields("budgets: ", _budgets(old), _budgets(new), _OF_BUDGETS),
         *_rollout(old, new),
@@ -123,6 +126,17 @@ class _Permits:
     def _draining(self) -> OverlapIndex:
         return OverlapIndex((at, rule) for at, rule in self._rules if drain_ms(rule.in_flight))
 
+    @cached_property
+    def _by_terms(self) -> list[tuple[RuleBody, OverlapIndex]]:
+        """The rules in groups by `runs` and by having a timeout, each with its most lenient one."""
+        groups: dict[object, list[tuple[int, RuleBody]]] = {}
+        for at, rule in self._rules:
+            groups.setdefault((rule.runs, rule.stream_timeout_ms is UNSET), []).append((at, rule))
+        return [
+            (max(group, key=lambda one: one[1].stream_timeout_ms or 0)[1], OverlapIndex(group))
+            for group in groups.values()
+        ]
+
     def contest(self, rule: RuleBody, position: int) -> bool:
         """Return whether a permit rule after this position can overlap with a rule."""
         return self._index.last_position(rule) > position
@@ -132,9 +146,19 @@ class _Permits:
         is_shorter = rule.action == "permit" and drain_ms(rule.in_flight) < self._longest_ms
         return is_shorter and self._draining.last_position(rule) > position
 
+    def can_be_more_lenient(self, rule: RuleBody, position: int) -> bool:
+        """Return whether a later rule can have better terms for the requests of a permit rule."""
+        if self.can_drain_longer(rule, position):
+            return True
+        return rule.action == "permit" and any(
+            effect.of_handing_over(other, rule) in (TIGHTENS, EITHER)
+            and index.last_position(rule) > position
+            for other, index in self._by_terms
+        )
+
     def of_adding(self, rule: RuleBody, position: int) -> Effect:
         """Return the effect of adding a rule at a position."""
-        if self.can_drain_longer(rule, position):
+        if self.can_be_more_lenient(rule, position):
             return EITHER
         return effect.of_adding(rule, is_contested=self.contest(rule, position))
 
@@ -142,10 +166,10 @@ class _Permits:
 def _rule(old: RuleBody, new: RuleBody, permits: _Permits, position: int) -> Iterator[Change]:
     was_contested, is_contested = permits.contest(old, position), permits.contest(new, position)
     effects: dict[str, _EffectOf] = dict(_OF_RULE)
-    can_drain_longer = any(permits.can_drain_longer(rule, position) for rule in (old, new))
+    is_shadowing = any(permits.can_be_more_lenient(rule, position) for rule in (old, new))
     for field in effect.MATCHING:
         matching = effect.of_matching(field, old, new, is_contested=was_contested or is_contested)
-        is_open = can_drain_longer and matching is not NONE
+        is_open = is_shadowing and matching is not NONE
         effects[field] = partial(_always, EITHER if is_open else matching)
     changes = _fields(f"rule {old.name}: ", old, new, effects)
     if old.action == new.action:
@@ -155,6 +179,8 @@ def _rule(old: RuleBody, new: RuleBody, permits: _Permits, position: int) -> Ite
     # old rule and adding a new one.
     removing = effect.inverse(effect.of_adding(old, is_contested=was_contested))
     total = effect.combine((removing, effect.of_adding(new, is_contested=is_contested)))
+    if is_shadowing and any(getattr(old, one) != getattr(new, one) for one in effect.MATCHING):
+        total = EITHER
     yield from (replace(change, effect=total) for change in changes)
 
 
@@ -199,6 +225,39 @@ def _moved(
     if harmless := len(pairs) - len(changes):
         what = f"{harmless} pairs of rules whose order changes no decision"
         yield Change("order", "moved", what, "", NONE)
+
+
+def _declarations(old: PolicyBody, new: PolicyBody) -> Iterator[Change]:
+    """Yield the differences in where the policies find models and tools.
+
+    A source or a spelling can make one request unknown and another one known, so its effect is
+    `either`. Models and tools have one reader of bodies, so each can also affect the other.
+    """
+    if (old.model, old.tools) == (new.model, new.tools):
+        return
+    names = clause_names.deciding_names(old) | clause_names.deciding_names(new)
+    reads_model = any(isinstance(one.model, ModelBody) for one in (old, new))
+    reads_tools = any(isinstance(one.tools, ToolsBody) for one in (old, new))
+    is_shared = reads_model and reads_tools
+    if isinstance(old.model, ModelBody) and isinstance(new.model, ModelBody):
+        yield from _fields("model: ", old.model, new.model, _OF_MODEL)
+    elif old.model != new.model:
+        is_open = is_shared or clause_names.MODEL in names
+        changing = EITHER if is_open else _of_none(old.model, new.model)
+        yield _change("model", old.model, new.model, changing)
+    if isinstance(old.tools, ToolsBody) and isinstance(new.tools, ToolsBody):
+        yield from _fields("tools: ", old.tools, new.tools, {})
+    elif old.tools != new.tools:
+        changing = _of_none(old.tools, new.tools)
+        if changing is EITHER:  # without the key, the halt of any tool denies all requests
+            changing = LOOSENS if old.tools is UNSET else TIGHTENS
+        is_open = is_shared or not names.isdisjoint(clause_names.CALL_NAMES)
+        yield _change("tools", old.tools, new.tools, EITHER if is_open else changing)
+
+
+def _of_none(old: object, new: object) -> Effect:
+    """Return the effect of `none`, with which no halt of a model or tool concerns a service."""
+    return LOOSENS if new == "none" else TIGHTENS if old == "none" else EITHER
 
 
 def _variables(old: PolicyBody, new: PolicyBody) -> Iterator[Change]:
@@ -317,8 +376,13 @@ _OF_POLICY: Mapping[str, _EffectOf] = {
     "parent": _of_parent,
     "validations": effect.of_validations,
 }
+_OF_MODEL: Mapping[str, _EffectOf] = {
+    "only_listed": lambda _, new: LOOSENS if new is UNSET else TIGHTENS,
+}
 _OF_RULE: Mapping[str, _EffectOf] = {
     "in_flight": effect.of_in_flight,
+    "runs": effect.of_runs,
+    "stream_timeout_ms": effect.of_stream_timeout,
     "validations": effect.of_validations,
 }
 _OF_BUDGETS: Mapping[str, _EffectOf] = {
@@ -328,4 +392,5 @@ _OF_BUDGETS: Mapping[str, _EffectOf] = {
     "models": _of_only,
     "regions": _of_only,
     "tenants": _of_only,
+    "tools": _of_only,
 }

@@ -8,7 +8,8 @@ Rules:
   validation can be false. Such a rule can deny a request that a later rule would permit.
 * A deny rule has no effect on requests that no later rule permits, because they are denied anyway.
 * The first matching rule also says how long a running request may outlive the lease. A change that
-  hands requests to a rule with a longer `inFlight` loosens.
+  hands requests to a rule with a longer `inFlight` loosens. The same holds for `streamTimeout`, and
+  for `runs`, which decides whether halts and budgets of models and tools apply.
 """
 
 from collections.abc import Iterable
@@ -17,7 +18,7 @@ from enum import Enum
 from msgspec import UNSET, UnsetType
 
 from sidecar.core.rules.clauses import or_empty
-from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, ValidationBody
+from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, Runs, ValidationBody
 from sidecar.core.rules.rule import names_websocket
 from sidecar.explain.policy.overlap import RulePairs, covers
 
@@ -61,11 +62,13 @@ def of_order(first: RuleBody, second: RuleBody, pairs: RulePairs) -> Effect:
         swapping = LOOSENS if first.action == "deny" else TIGHTENS
     elif first.action == "permit" and (_can_deny(first) or _can_deny(second)):
         swapping = EITHER
-    elif first.action == "permit" and first.in_flight != second.in_flight:
-        swapping = of_in_flight(first.in_flight, second.in_flight)
+    elif first.action == "permit":
+        swapping = combine(
+            (of_in_flight(first.in_flight, second.in_flight), of_handing_over(first, second))
+        )
     else:
         return NONE
-    return swapping if pairs.can_overlap(first, second) else NONE
+    return swapping if swapping is not NONE and pairs.can_overlap(first, second) else NONE
 
 
 def of_matching(field: str, old: RuleBody, new: RuleBody, *, is_contested: bool) -> Effect:
@@ -96,6 +99,29 @@ def of_validations(
 def of_in_flight(old: DrainBody | str, new: DrainBody | str) -> Effect:
     """Return the effect of changing how long running requests may continue."""
     return of_most(drain_ms(old), drain_ms(new))
+
+
+def of_handing_over(old: RuleBody, new: RuleBody) -> Effect:
+    """Return the effect of `runs` and `streamTimeout` if another permit rule takes a request."""
+    timeouts = old.stream_timeout_ms, new.stream_timeout_ms
+    return combine((of_runs(old.runs, new.runs), of_stream_timeout(*timeouts)))
+
+
+def of_runs(old: Runs | UnsetType, new: Runs | UnsetType) -> Effect:
+    """Return the effect of changing what a rule says that its requests run.
+
+    Stored output passes a budget of models, but is denied during the halt of any model.
+    """
+    if old == new:
+        return NONE
+    return LOOSENS if new == "nothing" else TIGHTENS if old == "nothing" else EITHER
+
+
+def of_stream_timeout(old: int | UnsetType, new: int | UnsetType) -> Effect:
+    """Return the effect of a rule's limit for pauses. Without it, the configuration has one."""
+    if old is UNSET or new is UNSET:
+        return NONE if old is new else EITHER
+    return of_most(old, new)
 
 
 def of_most(old: float, new: float) -> Effect:

@@ -1,7 +1,9 @@
 """List the differences between two route tables, in the same form as those of policies.
 
 A route can take requests from a later route, and policies and halts can name it. The effect of
-changing a route is therefore `either`. Only exempt targets have a certain effect.
+changing a route is therefore `either`. So is that of changing its models, because the list decides
+both which names are known and which ones a halt or a budget means. Only exempt targets have a
+certain effect.
 """
 
 from collections.abc import Iterator, Mapping
@@ -13,7 +15,7 @@ from sidecar.core import canonical
 from sidecar.core.rules.routes import MAX_BYTES, RouteTableBody
 from sidecar.explain.policy.differences import Change
 from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, Effect, inverse
-from sidecar.explain.policy.wording import to_text
+from sidecar.explain.policy.wording import difference_to_text, to_text
 
 
 def compare_routes(old: bytes, new: bytes) -> list[Change]:
@@ -25,6 +27,7 @@ def compare_routes(old: bytes, new: bytes) -> list[Change]:
     before, after = (canonical.load(raw, RouteTableBody, MAX_BYTES) for raw in (old, new))
     changes = [
         *_changes(_routes(before), _routes(after), EITHER),
+        *_models(before, after),
         *_order(before, after),
         *_changes(_upstreams(before), _upstreams(after), EITHER),
         *_exempt(before, after),
@@ -45,6 +48,17 @@ def _changes(old: Mapping[str, str], new: Mapping[str, str], effect: Effect) -> 
 
 def _routes(table: RouteTableBody) -> dict[str, str]:
     return {f"route {one.name}": f"{to_text(one.paths)} to {one.upstream}" for one in table.routes}
+
+
+def _models(old: RouteTableBody, new: RouteTableBody) -> Iterator[Change]:
+    old_routes = {route.name: route for route in old.routes}
+    for route in new.routes:
+        for field in ("models", "only_model"):
+            before, after = getattr(old_routes.get(route.name), field, UNSET), getattr(route, field)
+            if before != after:
+                what = "added" if before is UNSET else "removed" if after is UNSET else "changed"
+                texts = difference_to_text(before, after)
+                yield Change(f"route {route.name}: {field}", what, *texts, EITHER)
 
 
 def _upstreams(table: RouteTableBody) -> dict[str, str]:

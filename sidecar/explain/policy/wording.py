@@ -3,6 +3,7 @@
 import msgspec
 from msgspec import UNSET
 
+from sidecar.core.request.source_body import SOURCE_KINDS, SourceBody
 from sidecar.core.rules.policy_body import (
     AnnotationBody,
     ConditionBody,
@@ -13,6 +14,7 @@ from sidecar.core.rules.policy_body import (
     ValidationBody,
     VariableBody,
 )
+from sidecar.core.rules.served_models import ServedModelBody
 
 
 def to_text(part: object) -> str:
@@ -37,7 +39,7 @@ def to_text(part: object) -> str:
         case RuleBody():
             return " ".join(word for word in _words(part) if word)
         case _:
-            return msgspec.json.encode(part, order="sorted").decode()
+            return _of_models(part) or msgspec.json.encode(part, order="sorted").decode()
 
 
 def difference_to_text(before: object, after: object) -> tuple[str, str]:
@@ -55,9 +57,21 @@ def _missing(items: tuple[object, ...], other: tuple[object, ...]) -> tuple[obje
     return tuple(item for item in items if msgspec.json.encode(item) not in present)
 
 
+def _of_models(part: object) -> str:
+    """Return a source of the model, or a model of a route, as text; empty for other parts."""
+    if isinstance(part, SourceBody):
+        places = [f"{one} {getattr(part, one)}" for one in SOURCE_KINDS if getattr(part, one)]
+        return to_text(places) + (f" ({part.means})" if part.means else "")
+    if isinstance(part, ServedModelBody):
+        more = (("aliases", part.aliases), ("uses", part.uses))
+        return part.name + "".join(f" ({key} {to_text(one)})" for key, one in more if one)
+    return ""
+
+
 def _words(rule: RuleBody) -> tuple[str, ...]:
     headers, clauses = to_text(rule.headers), to_text(rule.conditions)
     return (
         rule.action, to_text(rule.methods), to_text(rule.paths), headers and f"with {headers}",
-        clauses and f"when {clauses}",
+        clauses and f"when {clauses}", f"runs {rule.runs}" if rule.runs else "",
+        f"stream timeout {rule.stream_timeout_ms} ms" if rule.stream_timeout_ms else "",
     )  # fmt: skip

@@ -35,3 +35,16 @@ def test_each_difference_is_listed_with_its_effect(changes, expected):
 def test_another_order_of_routes_is_a_difference():
     old, new = routes_bytes(routes=[API, OPS]), routes_bytes(routes=[OPS, API])
     assert listed(old, new) == [("order", "moved", "api, ops", "ops, api", "either")]
+
+
+def test_the_models_of_a_route_are_listed_beside_other_differences():
+    one, two = {"name": "a"}, {"aliases": ["c"], "name": "b", "uses": ["a"]}
+    old = routes_bytes(routes=[{**API, "models": [one]}])
+    assert listed(old, routes_bytes(routes=[{**API, "models": [one, two]}], name="other")) == [
+        ("route api: models", "changed", "", "b (aliases c) (uses a)", "either"),
+        ("name", "changed", "model", "other", "none"),
+    ]
+    assert listed(old, routes_bytes(routes=[{**API, "only_model": one}])) == [
+        ("route api: models", "removed", "a", "", "either"),
+        ("route api: only_model", "added", "", "a", "either"),
+    ]
