@@ -26,8 +26,10 @@ Item = dict[str, object]
 # The last words of the differences whose values contain neither a path nor a header.
 _PLAIN_FIELDS = frozenset(
     {
-        "action", "in_flight", "max_age_ms", "max_audit_lag_ms", "methods", "min_quorum", "mode",
-        "model", "models", "name", "order", "parent", "regions", "rollout", "tenants",
+        "action", "any_content_type", "in_flight", "max_age_ms", "max_audit_lag_ms", "max_bytes",
+        "methods", "min_quorum", "mode", "models", "name", "only_listed", "only_model", "order",
+        "parent", "regions", "rollout", "runs", "separator", "spelling", "stream_timeout_ms",
+        "tenants", "tools",
     }
 )  # fmt: skip
 
@@ -117,6 +119,10 @@ def _hide_in_policy(hidden: Hidden, policy: dict[str, Any]) -> None:
         for header in rule["headers"]:
             header.update(name=hidden.header(header["name"]), value=hidden.header(header["value"]))
         clauses += [*rule.get("conditions", ()), *rule.get("validations", ())]
+    model = policy.get("model")
+    for source in model.get("sources", ()) if isinstance(model, dict) else ():
+        for key in source.keys() & {"header", "path"}:
+            source[key] = hidden.path(source[key]) if key == "path" else hidden.header(source[key])
     audit = policy.get("audit", {})
     for key in audit.keys() & {"subject", "tenant"}:
         audit[key] = hidden.header(audit[key])

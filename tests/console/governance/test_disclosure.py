@@ -18,11 +18,13 @@ EXPRESSION = {
 }
 VALIDATION = {"name": "v", "expression": EXPRESSION, "message": "/secret-path secret-header",
               "message_expression": EXPRESSION}  # fmt: skip
+SOURCES = [{"path": "/secret-path/{model}"}, {"header": "secret-header"}]
 INNER = {
     "_type": policy_body.TYPE, "name": "chat", "validations": [VALIDATION],
     "variables": [{"name": "name", "expression": EXPRESSION}],
     "annotations": [{"key": "a", "value_expression": EXPRESSION}],
     "audit": {"headers": ["secret-header"], "subject": "secret-header", "tenant": "secret-header"},
+    "model": {"max_bytes": 1, "sources": SOURCES},
     "rules": [{
         "name": "chat", "action": "permit", "methods": [], "paths": ["/secret-path"],
         "headers": [{"name": "secret-header", "value": "secret-header"}], "in_flight": "cut",

@@ -127,6 +127,28 @@ def test_a_new_epoch_appears_with_its_rules_its_difference_and_its_bytes(page, f
     )
 
 
+def test_the_sources_of_the_model_and_the_models_of_a_route_are_shown(page, fleet):
+    model = "{maxBytes: 1KiB, sources: [{body: model}, {query: more, means: further}]}"
+    rule = MODELS.replace("]}", "], runs: nothing, streamTimeout: 1m}")
+    listed = "upstream: a, models: [{name: big, aliases: [b]}, {name: small, uses: [big]}]"
+    (fleet.folder / "listed.yaml").write_text(
+        "apiVersion: epochgate.io/v1alpha1\nkind: RouteTable\nmetadata: {name: listed}\nspec:\n"
+        "  upstreams: {a: '127.0.0.1:1'}\n  routes:\n"
+        f"    - {{name: one, paths: [/v1/**], {listed}}}\n"
+        "    - {name: two, paths: [/v2/**], upstream: a, onlyModel: {name: tiny}}\n"
+    )
+    policy = POLICY.replace("spec:", f"spec:\n  tools: none\n  model: {model}") + rule
+    fleet.issue(policy, "--routes", "listed.yaml", "--for=listed")
+    try:
+        visit(page, fleet, "?service=listed")
+        shown = r"runs no model.*pause for 60 s.*body model.*query more \(further models\).*none"
+        expect(box(page, "Policy")).to_contain_text(re.compile(shown))
+        shown = "serves big, also called b.*serves small; uses big.*always runs tiny"
+        expect(box(page, "Route table")).to_contain_text(re.compile(shown))
+    finally:
+        fleet.issue(POLICY, "--remove", "entry:*")
+
+
 def test_each_of_500_services_shows_its_own_entry(page, fleet):
     fleet.issue(POLICY)
     rollout = "{percent: 10, otherwise: policy.yaml}"

@@ -17,6 +17,8 @@ const LABELS = {
   "budgets: max age": "longest lease", "parent: max age": "parent decision lasts",
   "parent: required": "parent is required",
 };
+const RUNS = { nothing: "runs no model and no tool", "stored-output": "delivers stored output of a model" };
+const MEANS = { further: " (further models)", unknown: " (makes the model unknown)" };
 const tag = (name, className) => (...content) => h(name, { class: className }, content);
 export const [p, div, code, soft, warning] = [tag("p"), tag("div"), tag("code"), tag("span", "soft"), tag("p", "soon")];
 export const word = (text) => h("b", { "data-is": text }, text);
@@ -34,11 +36,16 @@ export const box = (title, result, draw) => (result.by === "failed" ? failure(ti
   : part([title, " ", soft(result.body?.name)], markOf(result),
     result.why && p(soft(result.why)), result.body && draw(result.body)));
 
+const sourceText = ({ means, ...place }) => Object.entries(place).flat().join(" ") + (MEANS[means] ?? "");
+const modelLine = (text, { name, aliases, uses }) => div(soft(`${text} `), code(name),
+  aliases && soft(`, also called ${aliases.join(", ")}`), uses && soft(`; uses ${uses.join(", ")}`));
+
 // Lists all fields that are set, so that no requirement is left out.
 const settings = (fields, prefix = "") => Object.entries(fields).flatMap(([key, value]) => {
   const path = prefix + key.replace(/_ms$/, "").replaceAll("_", " ");
   const name = LABELS[path] ?? path;
   if (/^( type|name|audit: overflow)$/.test(path) || value == null || value.length === 0) return [];
+  if (path === "model: sources") return [[name, value.map((source) => div(code(sourceText(source))))]];
   if (typeof value === "boolean") return [[name, value ? "yes" : "no"]];
   if (value >= 0 && /_ms$/.test(key)) return value ? [[name, `${value / 1e3} s`]] : [];
   const isNested = typeof value === "object" && !Array.isArray(value);
@@ -57,6 +64,8 @@ const policyParts = ({ rules, mode, rollout, variables, validations, annotations
       rule.headers.map((one) => div(soft("with header "), code(`${one.name}: ${one.value}`))),
       clauses("when", rule.conditions), clauses("requires", rule.validations),
       rule.in_flight.drain_ms && soft(`may outlast the lease by ${rule.in_flight.drain_ms / 1e3} s`),
+      rule.runs && div(soft(RUNS[rule.runs])),
+      rule.stream_timeout_ms && div(soft(`a response may pause for ${rule.stream_timeout_ms / 1e3} s`)),
     ], word(rule.action))),
     row(soft("no rule"), "any other request", word("deny")),
   ]),
@@ -69,9 +78,12 @@ const policyParts = ({ rules, mode, rollout, variables, validations, annotations
 export const fileBoxes = (epoch, policy, routes, profile) => [
   box("Policy", policy, (body) => policyParts(body, digest("policy", policy), epoch.body.enforcement)),
   box("Route table", routes, ({ routes: list, exempt, upstreams, ...rest }) => [
-    table("Routes", ["Route", "Paths", "Upstream"], [...list, ...exempt].map(({ name, paths, target, upstream }) =>
-      row(name ?? soft("exempt, always forwarded"), (paths ?? [target]).map((path) => div(code(path))),
-        [upstream, soft(` ${upstreams[upstream]?.host} port ${upstreams[upstream]?.port}`)]))),
+    table("Routes", ["Route", "Paths", "Upstream"], [...list, ...exempt].map(({ name, paths, target, upstream, ...route }) =>
+      row(name ?? soft("exempt, always forwarded"), (paths ?? [target]).map((path) => div(code(path))), [
+        upstream, soft(` ${upstreams[upstream]?.host} port ${upstreams[upstream]?.port}`),
+        route.models?.map((model) => modelLine("serves", model)),
+        route.only_model && modelLine("always runs", route.only_model),
+      ]))),
     facts(...settings(rest), digest("routes", routes)),
   ]),
   profile && box("Profile", profile, (body) => facts(...settings(body), digest("profile", profile))),
