@@ -92,7 +92,8 @@ _SOURCE = mapping(
         "body": typed(
             source_body.BodyKey,
             "a key of letters, digits, _ and -, with dots between at most 4 nested keys",
-            "Key of a JSON body, or field of a multipart form.",
+            "Key of a JSON body, or field of a multipart form. In tools.*.model, the * stands for "
+            "each item of a list.",
         ),
         "query": typed(source_body.QueryKey, "letters, digits, _ and -", "Parameter of the query."),
         "path": typed(

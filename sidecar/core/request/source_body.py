@@ -13,7 +13,7 @@ AFFIXES_MAX = 8
 SOURCE_KINDS = ("body", "query", "path", "header")
 
 BodyKey = Annotated[
-    str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}(?:\.[A-Za-z0-9_-]{1,64}){0,3}\Z")
+    str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}(?:(?:\.\*)?\.[A-Za-z0-9_-]{1,64}){0,3}\Z")
 ]
 QueryKey = Annotated[str, msgspec.Meta(pattern=r"\A[A-Za-z0-9_-]{1,64}\Z")]
 PathTemplate = Annotated[
@@ -33,7 +33,8 @@ class SourceBody(Strict, frozen=True):
     """One place in which the service looks for a model. Exactly one kind of place is given.
 
     Attributes:
-        body: A key of a JSON object, with dots between nested keys, or a field of a form.
+        body: A key of a JSON object, with dots between nested keys, or a field of a form. A `*`
+            between two keys stands for each item of a list.
         header: A header.
         path: A path in which `{model}` stands for the name.
         query: A parameter of the query.
@@ -118,4 +119,15 @@ def problems(model: ModelBody) -> list[str]:
             found.append(f"sources[{index}] repeats {kind} {name}")
         elif kind == "body" and any(name.startswith(f"{key}.") for key in keys):
             found.append(f"sources[{index}] lies within another source")
+        elif kind == "body" and "*" in name:
+            found += _list_problems(f"sources[{index}]", name, model.sources[index], keys)
     return found
+
+
+def _list_problems(where: str, name: str, source: SourceBody, keys: list[str]) -> list[str]:
+    if source.means is UNSET or name.count("*") > 1:
+        return [f"{where} may have one *, and then needs means: further or means: unknown"]
+    outer = name.partition("*")[0]
+    if any(key.startswith(outer) and not key.startswith(f"{outer}*") for key in keys):
+        return [f"{where} takes {outer[:-1]} for a list, but another source takes it for an object"]
+    return []

@@ -405,6 +405,11 @@ def test_the_messages_of_a_websocket_can_run_any_tool():
         ({"model": {"sources": [{}]}}, "exactly one of"),
         ({"model": {"sources": [{"body": "a"}, {"body": "A"}]}}, "repeats"),
         ({"model": {"sources": [{"body": "a"}, {"body": "a.b"}]}}, "within another"),
+        ({"model": {"sources": [{"body": "a.*.b"}]}}, "needs means"),
+        (
+            {"model": {"sources": [{"body": "a.b"}, {"body": "a.*.b", "means": "further"}]}},
+            "a list",
+        ),
         ({"model": {"sources": [{"body": "a", "means": "further"}]}}, "one without means"),
         ({"budgets": {"tools": ["a"]}}, "needs a policy that reads tools"),
         ({"first": [rule("no", "/x", "deny", runs="nothing")]}, "only for permit rules"),

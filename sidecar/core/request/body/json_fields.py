@@ -8,6 +8,8 @@ Rules:
   and some end a key at a NUL character (C). Escapes do not make another spelling.
 * A name such as `params.name` is absent if `params` is no object. If `params` is a string, the
   body is unreadable, because some servers parse such a string as JSON.
+* In a name such as `tools.*.model`, the `*` stands for each object of a list. The value of such a
+  name is the list of the values that were found. If there are none, the name is absent.
 * A large body is parsed while it arrives (`json_parts.py`). The time for a piece is proportional
   to its size, and the memory is limited for bodies of any size.
 
@@ -24,6 +26,7 @@ from sidecar.core.request.body.problem import Fields, UnreadableError
 
 VALUE_MAX_BYTES = 4096 + 2  # Limit for the JSON text of a wanted value: 4 KiB and two quotes.
 BATCH_MAX = 128
+ITEMS_MAX = 1024  # of a list that a name enters with `*`
 
 _OTHER_KEYS_MAX = 256
 _OTHER_KEY_MAX_CHARACTERS = 64
@@ -58,6 +61,7 @@ class _Level:
     """
 
     __slots__ = ("_by_folded", "_inner", "_names", "_others", "_places", "_wanted")
+    opening = b"{"
 
     def __init__(self, names: Sequence[str], prefix: str = "") -> None:
         paths = [name.removeprefix(prefix).split(".") for name in names if name.startswith(prefix)]
@@ -69,7 +73,11 @@ class _Level:
         folded = Counter(map(_folded, self._names))
         self._names = {key: name for key, name in self._names.items() if folded[_folded(key)] == 1}
         parents = {prefix + path[0] for path in paths if len(path) > 1}
-        self._inner = {name: _Level(names, f"{name}.") for name in parents}
+        lists = {prefix + path[0] for path in paths if path[1:2] == ["*"]}
+        self._inner: dict[str, _Level | _Items] = {
+            name: _Items(names, name) if name in lists else _Level(names, f"{name}.")
+            for name in parents
+        }
         self._others: set[str] = set()  # a cache of keys that resemble no wanted one
 
     def fields(self, text: bytes) -> Fields:
@@ -78,7 +86,7 @@ class _Level:
         if self._inner:
             for name in self._inner.keys() & found.keys():
                 value = found[name] if name in self._wanted else found.pop(name)
-                if _is_object(name, value):
+                if _is_entered(name, value, self._inner[name].opening):
                     found.update(self._inner[name].fields(value))
         if len(found) > 1:
             return tuple(sorted(found.items(), key=lambda field: self._places[field[0]]))
@@ -98,7 +106,7 @@ class _Level:
             still_open = brackets[1:] if name == last else b""
             if name in self._wanted:
                 short = value
-            elif _is_object(name, value):
+            elif _is_entered(name, value, self._inner[name].opening):
                 short = self._inner[name].reduced(value, still_open)
             else:
                 short = placeholder(still_open)
@@ -136,6 +144,46 @@ class _Level:
             if len(self._others) >= _OTHER_KEYS_MAX:
                 self._others.clear()
             self._others.add(key)
+
+
+class _Items:
+    """The wanted keys of the objects in the list `name`. The methods are those of `_Level`."""
+
+    __slots__ = ("_each", "_name")
+    opening = b"["
+
+    def __init__(self, names: Sequence[str], name: str) -> None:
+        self._name = name
+        self._each = _Level(names, f"{name}.*.")
+
+    def fields(self, text: bytes) -> Fields:
+        """Return each wanted name that some item has, with the list of its values."""
+        found: dict[str, bytes] = {}
+        for item in self._items(text):
+            for name, value in self._each.fields(item) if item.startswith(b"{") else ():
+                found[name] = found[name] + b"," + value if name in found else value
+                if len(found[name]) > VALUE_MAX_BYTES:
+                    raise UnreadableError(f'the "{name}" of the body is longer than 4 KiB')
+        return tuple((name, b"[%b]" % values) for name, values in found.items())
+
+    def reduced(self, text: bytes, brackets: bytes) -> bytes:
+        """Return a short list with as many items and the same wanted fields."""
+        items, kept = self._items(text), []
+        for number, item in enumerate(items, 1):
+            still_open = brackets[1:] if number == len(items) else b""
+            is_object = item.startswith(b"{")
+            kept.append(
+                self._each.reduced(item, still_open) if is_object else placeholder(still_open)
+            )
+        short = b"[%b]" % b",".join(kept)
+        self.fields(short)  # limits what is kept
+        return short
+
+    def _items(self, text: bytes) -> list[bytes]:
+        items = _LIST.decode(text)
+        if len(items) > ITEMS_MAX:
+            raise UnreadableError(f'the "{self._name}" of the body has more than {ITEMS_MAX} items')
+        return [bytes(item) for item in items]
 
 
 class JsonFields:
@@ -237,10 +285,10 @@ class JsonScanner:
         return [bytes(item) for item in items]
 
 
-def _is_object(name: str, value: bytes) -> bool:
+def _is_entered(name: str, value: bytes, opening: bytes) -> bool:
     if value.startswith(b'"'):
         raise UnreadableError(f'the "{name}" of the body is a string and no object')
-    return value.startswith(b"{")
+    return value.startswith(opening)
 
 
 def _twice(name: str) -> UnreadableError:

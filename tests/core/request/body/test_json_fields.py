@@ -1,16 +1,18 @@
 """Fields of a JSON body: they are returned only if every parser would find them."""
 
+import json
 import random
 import tracemalloc
 
 import pytest
 
-from sidecar.core.request.body.json_fields import BATCH_MAX, VALUE_MAX_BYTES, JsonFields
+from sidecar.core.request.body.json_fields import BATCH_MAX, ITEMS_MAX, VALUE_MAX_BYTES, JsonFields
 from sidecar.core.request.body.problem import UnreadableError
 from tests.fuzz import json_bodies
 
 MODEL = JsonFields(["model"])
 CALLS = JsonFields(["method", "params.name"], has_batches=True)
+IN_LIST = JsonFields(["tools.*.model"])
 LONG = b"[" + b"[1]," * 50_000 + b"1]"  # several parts
 
 
@@ -197,3 +199,35 @@ def test_drawn_bodies_give_the_fields_that_python_finds_however_they_are_cut():
     found = {name for items in results if items for fields in items for name, _ in fields}
     assert found == set(json_bodies.NAMES)
     assert None in results
+
+
+def test_a_star_finds_the_key_in_each_item_wherever_a_large_body_is_cut():
+    rng = random.Random(1)
+    for _ in range(60):
+        filler = {"model": "no", "a": [{"model": "x" * 300}] * rng.choice((0, 1, 100))}
+        kinds = (
+            {"model": "m"},
+            {"a": filler, "model": [1], "b": filler},
+            {"*": filler},
+            [filler],
+            1,
+        )
+        tools = rng.choices(kinds, k=rng.randrange(20))
+        wanted = [one["model"] for one in tools if isinstance(one, dict) and "model" in one]
+        [found] = IN_LIST.read(json.dumps({"a": filler, "tools": tools, "b": filler}).encode())
+        assert [json.loads(value) for _, value in found] == ([wanted] if wanted else [])
+
+
+@pytest.mark.parametrize(
+    ("tools", "problem"),
+    [
+        (b'[{"model":"a","b":%b,"model":"b"}]' % LONG, "more than one"),
+        (b'[{},{"Model":"a"}]', "lower case"),
+        (b'"[]"', "is a string"),
+        (b"[%b0]" % (b'{"a":"%0200d"},' % 0 * ITEMS_MAX), "items"),
+        (b"[%b0]" % (b'{"model":"%04000d"},' % 0 * 2), "longer than"),
+    ],
+    ids=short,
+)
+def test_a_list_is_unreadable_if_an_item_is_ambiguous_or_it_is_past_a_limit(tools, problem):
+    assert problem in problem_of(IN_LIST, b'{"tools":%b}' % tools)
