@@ -140,7 +140,7 @@ _RULE = mapping(
         "validations": validations("Validations for the requests that this rule permits."),
         "runs": words(
             "nothing: the requests run no model and no tool; stored-output: they deliver what a "
-            "model has produced before.",
+            "model or tool has produced before.",
             "nothing",
             "stored-output",
         ),

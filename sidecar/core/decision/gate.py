@@ -124,9 +124,12 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
     if route is None:
         return deny_unrouted(snapshot, head)
     policy, partial_halts = snapshot.policy, snapshot.partial_halts
-    if (
-        partial_halts is not None
-        and partial_halts.check_request(policy.sources, snapshot.routes, route, head) is not None
+    # A halt also denies stored output to a request that names another model, or no tool. Only the
+    # rule shows this, so it is looked up for each request while a model or a tool is halted.
+    if partial_halts is not None and (
+        partial_halts.models
+        or partial_halts.tools
+        or partial_halts.check_request(policy.sources, snapshot.routes, route, head) is not None
     ):
         runs = runs_of(snapshot, route, head, now)
         decision = check_partial_halts(snapshot, partial_halts, route, head, runs)

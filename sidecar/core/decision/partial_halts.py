@@ -41,7 +41,7 @@ from sidecar.core.rules.served_models import ServedModels
 
 PARTIAL_KINDS = ("route", "model", "tool", "tenant")  # scopes that stop some requests of a sidecar
 OUTSIDE_LIST = "the route table does not list this model"
-STORED_OUTPUT = "the request delivers stored output, which any model may have produced"
+STORED_OUTPUT = "the request delivers stored output, which any {} may have produced"
 
 
 class Objection(NamedTuple):
@@ -95,7 +95,9 @@ class PartialHalts:
         if runs == "stored-output" and self.models and sources.runs_models:
             only = None if route.models is None or route.models.only is None else route.models
             if only is None or only.stopped_by(self.models, sources.spelling):
-                return _unknown("model", STORED_OUTPUT, Reason.HALT_SCOPED)
+                return _unknown("model", STORED_OUTPUT.format("model"), Reason.HALT_SCOPED)
+        if runs == "stored-output" and self.tools and sources.runs_tools:
+            return _unknown("tool", STORED_OUTPUT.format("tool"), Reason.HALT_SCOPED)
         if runs is None and sources.runs_models and (self.models or self.served_models is not None):
             found = self._check_models(sources, table.model_header, route.models, head)
         if found is None and runs is None and (self.tools or self.served_tools is not None):

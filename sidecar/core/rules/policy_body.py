@@ -94,7 +94,7 @@ class RuleBody(Strict, frozen=True):
     Attributes:
         in_flight: What happens to running exchanges when the lease ends.
         runs: "nothing" if the requests of this permit rule run no model and no tool;
-            "stored-output" if they run none, but deliver what a model has produced before.
+            "stored-output" if they run none, but deliver what one has produced before.
         stream_timeout_ms: Replaces `timeouts.stream` for the responses to these requests.
     """
 
