@@ -149,6 +149,8 @@ spec:
       - {body: fallbacks, means: further}
       - {body: context_window_fallbacks, means: further}
       - {body: content_policy_fallbacks, means: further}
+      # The advisor of Anthropic's API is a tool that runs another model.
+      - {body: tools.*.model, means: further}
       # These keys change the routing, or the request that LiteLLM sends to the provider.
       - {body: api_base, means: unknown}
       - {body: base_url, means: unknown}

@@ -22,6 +22,16 @@ spec:
       methods: [POST]
       paths: [/mcp, /mcp/]
       inFlight: cut
+    # With this header, a client resumes a stream, which can contain the result of any tool.
+    - name: permit-resumption
+      action: permit
+      methods: [GET]
+      paths: [/mcp, /mcp/]
+      inFlight: cut
+      matchConditions:
+        - {name: resumes, expression: "'last-event-id' in request.headers"}
+      runs: stored-output
+      streamTimeout: 24h
     # Clients also ask a server without sessions for a stream, and expect its own answer.
     - name: permit-stream
       action: permit

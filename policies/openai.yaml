@@ -87,6 +87,8 @@ spec:
     maxBytes: 64KiB
     sources:
       - {body: model}
+      # Some tools run a model of their own, for example to make images.
+      - {body: tools.*.model, means: further}
       # These are not part of OpenAI's API, but some servers choose models or adapters by them.
       - {query: model, means: further}
       - {body: fallbacks, means: further}

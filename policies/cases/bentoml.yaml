@@ -12,6 +12,10 @@ spec:
     - {name: health without a lease, given: {request: {method: GET, path: /readyz}, lease: none}, expect: {decision: exempt}}
     - {name: attack by a pickled object, given: {request: {headers: [{name: Content-Type, value: "Application/vnd.bentoml+pickle; a=b"}]}}, expect: {decision: deny, rule: deny-pickle}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /summarize, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+
+    # Halts of one model or tool.
+    - {name: a task can be cancelled during a halt, given: {request: {method: PUT, path: /summarize/cancel}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {halts: ["tool:wipe"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: BentoML

@@ -12,3 +12,6 @@ spec:
     - {name: any method and path, given: {request: {method: DELETE, path: /a/b/c}}, expect: {decision: permit}}
     - {name: nothing without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: a WebSocket, given: {request: {method: GET, path: /socket, headers: [{name: Connection, value: upgrade}, {name: Upgrade, value: websocket}]}}, expect: {decision: permit, rule: permit-websocket}}
+
+    # Halts of one model or tool.
+    - {name: the halt of any tool stops all requests, given: {halts: ["tool:wipe"]}, expect: {decision: deny, reason: EG902}}

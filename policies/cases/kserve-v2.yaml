@@ -43,3 +43,8 @@ spec:
     - {name: attack on health by a trailing slash, given: {request: {method: GET, path: /v2/health/live/}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: model ready is governed, given: {request: {method: GET, path: /v2/models/resnet/ready}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: infer without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {path: /v2/models/big/infer}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /v2/models/big}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {path: /v2/models/big/infer}, halts: ["tool:wipe"]}, expect: {decision: permit}}

@@ -12,6 +12,12 @@ spec:
     - {name: health without a lease, given: {request: {method: GET, path: /health}, lease: none}, expect: {decision: exempt}}
     - {name: run a tool, given: {request: {path: /tools}}, expect: {decision: deny, rule: deny-tools}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /completion, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {body: {model: big}}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /v1/models}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {body: {model: big}}, halts: ["tool:wipe"]}, expect: {decision: permit}}
+    - {name: a cancellation during a halt, given: {request: {method: DELETE, path: /v1/stream}, halts: ["model:big"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: llama.cpp

@@ -104,6 +104,13 @@ spec:
     - {name: call a tool without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://assistant.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
     - {name: a CORS preflight of another page, given: {request: {method: OPTIONS, path: /mcp, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, clause: known-origin}}
+
+    # Halts of one model or tool.
+    - {name: the halted tool, given: {request: {body: {jsonrpc: "2.0", id: 1, method: tools/call, params: {name: wipe}}}, halts: ["tool:wipe"]}, expect: {decision: deny, reason: EG902}}
+    - {name: a resumed stream during a halt, given: {request: {method: GET, headers: [{name: Last-Event-ID, value: "7"}]}, halts: ["tool:wipe"]}, expect: {decision: deny, reason: EG902}}
+    - {name: a resumed stream, given: {request: {method: GET, headers: [{name: Last-Event-ID, value: "7"}]}}, expect: {decision: permit, rule: permit-resumption}}
+    - {name: another tool, given: {request: {body: {jsonrpc: "2.0", id: 1, method: tools/call, params: {name: search}}}, halts: ["tool:wipe"]}, expect: {decision: permit}}
+    - {name: a tool during the halt of a model, given: {request: {body: {jsonrpc: "2.0", id: 1, method: tools/call, params: {name: wipe}}}, halts: ["model:big"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: MCP SDK for Python

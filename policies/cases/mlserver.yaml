@@ -12,6 +12,11 @@ spec:
     - {name: health without a lease, given: {request: {method: GET, path: /v2/health/ready}, lease: none}, expect: {decision: exempt}}
     - {name: load a model, given: {request: {path: /v2/repository/models/iris/load}}, expect: {decision: deny, rule: deny-repository}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /v2/models/iris/infer, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {path: /v2/models/big/infer}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /v2/models/big}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {path: /v2/models/big/infer}, halts: ["tool:wipe"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: MLServer

@@ -48,6 +48,13 @@ spec:
     - {name: by an IPv4 address, given: {request: {method: GET, path: /api/tags, host: "10.1.2.3:8080"}}, expect: {decision: permit}}
     - {name: by an IPv6 address, given: {request: {method: GET, path: /api/tags, host: "[fd00::a]:8080"}}, expect: {decision: permit}}
     - {name: by a name in Kubernetes, given: {request: {method: GET, path: /api/tags, host: "ollama.chat.svc.cluster.local"}}, expect: {decision: permit}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {body: {model: big}}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /api/tags}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {body: {model: big}}, halts: ["tool:wipe"]}, expect: {decision: permit}}
+    - {name: another spelling of it, given: {request: {body: {model: "library/Big:latest"}}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: details of the halted model, given: {request: {path: /api/show, body: {model: "", name: big}}, halts: ["model:big"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: Ollama

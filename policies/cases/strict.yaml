@@ -49,3 +49,8 @@ spec:
     - {name: health without a lease and past the hop, given: {request: {method: GET, path: /health, headers: []}, lease: none}, expect: {decision: exempt}}
     - {name: metrics are not exempt, given: {request: {method: GET, path: /metrics}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: chat without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {body: {model: big}}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /v1/models}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {body: {model: big}}, halts: ["tool:wipe"]}, expect: {decision: permit}}

@@ -32,6 +32,11 @@ spec:
     - {name: what the model is without a lease, given: {request: {method: GET, path: /info}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: generate without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: a CORS preflight, given: {request: {method: OPTIONS, path: /generate, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: permit, rule: permit-preflight}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {body: {model: big}}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /info}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {body: {model: big}}, halts: ["tool:wipe"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: Text Generation Inference

@@ -40,6 +40,11 @@ spec:
     - {name: metrics without a lease, given: {request: {method: GET, path: /metrics}, lease: none}, expect: {decision: exempt}}
     - {name: infer without a lease, given: {lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: Triton answers no CORS preflights, given: {request: {method: OPTIONS, path: /v2/models/resnet/infer, headers: [{name: Origin, value: "https://chat.example.com"}, {name: Access-Control-Request-Method, value: POST}]}}, expect: {decision: deny, reason: EG204}}
+
+    # Halts of one model or tool.
+    - {name: the halted model, given: {request: {path: /v2/models/big/infer}, halts: ["model:big"]}, expect: {decision: deny, reason: EG902}}
+    - {name: metadata during a halt, given: {request: {method: GET, path: /v2/models/big}, halts: ["model:big"]}, expect: {decision: permit}}
+    - {name: inference during the halt of a tool, given: {request: {path: /v2/models/big/infer}, halts: ["tool:wipe"]}, expect: {decision: permit}}
   # Each operation is a test case. `policy test --openapi FILE` compares them with your server.
   servers:
     - name: Triton

@@ -14,8 +14,8 @@ BLOCKS = re.findall(r"^```yaml\n(.*?)^```", TEXT, re.MULTILINE | re.DOTALL)
 
 
 def shown(kind: str) -> str:
-    [text] = [block for block in BLOCKS if f"kind: {kind}\n" in block]
-    return text
+    """Return the first example of a kind. These three belong together."""
+    return next(block for block in BLOCKS if f"kind: {kind}\n" in block)
 
 
 def test_the_examples_in_the_docs_build_and_pass(tmp_path: Path) -> None:
@@ -33,4 +33,4 @@ def test_the_examples_in_the_docs_build_and_pass(tmp_path: Path) -> None:
 
 def test_the_docs_list_every_key_of_a_policy() -> None:
     for key in policy.SPEC.keys:
-        assert re.search(rf"^\| `{key}(\[\])?` \|", POLICIES, re.MULTILINE), key
+        assert re.search(rf"^\| (`\w+`, )*`{key}(\[\])?`(,| \|)", POLICIES, re.MULTILINE), key
