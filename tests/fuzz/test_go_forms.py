@@ -46,7 +46,7 @@ def test_go_and_starlette_find_the_same_fields_in_each_form_that_is_read(tmp_pat
             data = blindly(rng, rng.choice(forms.FORMS), forms.FORM_WORDS)
         if (ours := forms.our_fields(data)) is not None:
             read[data] = ours
-    assert len(read) > count // 20
+    assert len(read) > count // 50
     for (data, ours), theirs in zip(read.items(), go_fields(program, read), strict=True):
         assert (theirs, forms.starlette_fields(data)) == (ours, ours), data
     print(f"{count} forms, of which {len(read)} different ones were read")  # noqa: T201

@@ -59,7 +59,9 @@ class Served:
         self.receiver = Receiver(self.store, tokens, self._report)
         app = web.Application()
         app.router.add_post(PATH, self.receiver.receive)
-        self._runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.1)
+        self._runner = web.AppRunner(
+            app, access_log=None, shutdown_timeout=0.1, auto_decompress=False
+        )
         await self._runner.setup()
         await web.TCPSite(self._runner, "127.0.0.1", self.port).start()
         self.port = self._runner.addresses[0][1]
