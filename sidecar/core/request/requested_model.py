@@ -19,6 +19,7 @@ from sidecar.core.request.sources import TWO_MODELS, Sources
 MODEL_PATHS = (b"/v1/models/", b"/v2/models/")
 NAME_MAX = 128  # characters; a longer name is cut, and ends with three dots
 NAMES_MAX = 16  # in one annotation; three dots stand for more
+COMMA = r"\x2c"  # within a name; otherwise a client could make one name look like two
 
 # What follows the name in such paths. A name can itself contain slashes and colons.
 _IN_PATH = re.compile(
@@ -52,7 +53,7 @@ def find(
 
 def recorded_names(names: Iterable[bytes]) -> str:
     """Return names as the value of an annotation."""
-    texts = [recorded_name(name[: NAME_MAX + 1]) for name in names]
+    texts = [recorded_name(name[: NAME_MAX + 1]).replace(",", COMMA) for name in names]
     return ",".join(texts if len(texts) <= NAMES_MAX else [*texts[:NAMES_MAX], "..."])
 
 

@@ -25,7 +25,11 @@ from sidecar.core.log.record import (
     AUTHZ_ANNOTATION,
     MODEL_ANNOTATION,
     PROBLEM_ANNOTATIONS,
+    RPC_METHOD_ANNOTATION,
+    RUNS_ANNOTATION,
+    SERVED_MODEL_ANNOTATION,
     TEST_ANNOTATION,
+    TOOL_ANNOTATION,
     WEBSOCKET_ANNOTATION,
 )
 from sidecar.core.rules import evaluation_context
@@ -44,6 +48,7 @@ from sidecar.core.rules.policy_body import (
 _GATE_ANNOTATIONS = frozenset(
     {
         AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, WEBSOCKET_ANNOTATION, "mirror",
+        RPC_METHOD_ANNOTATION, RUNS_ANNOTATION, SERVED_MODEL_ANNOTATION, TOOL_ANNOTATION,
         *PROBLEM_ANNOTATIONS,
     }
 )  # fmt: skip

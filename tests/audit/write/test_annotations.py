@@ -69,3 +69,12 @@ def test_a_policy_cannot_write_the_annotations_of_the_gate(journal, recorder, mo
     posing = replace(PERMIT, verdict=PolicyVerdict(annotations={"client-address": "forged"}))
     head = replace(HEAD, annotations=(("client-address", "::1"),))
     assert annotations_of(journal, recorder, posing, head) == {"client-address": "::1"}
+
+
+def test_a_policy_cannot_say_what_a_request_runs(monkeypatch):
+    monkeypatch.setattr(clauses, "lower", lambda *_: None)
+    keys = ("requested-tool", "rpc-method", "runs", "served-model")
+    bodies = tuple(SimpleNamespace(key=key, value_expression=None) for key in keys)
+    assert [one.key for one in clauses.compile_annotations(bodies, {})] == [
+        f"policy.{key}" for key in keys
+    ]
