@@ -5,8 +5,8 @@
 * Lines that are no valid records are counted and reported.
 * A record that counts denials matches the conditions on decision, end and reason that one of these
   denials would match.
-* Conditions on caller, tenant, model, observe mode and tests select requests: they match a decision
-  and its outcome. The other conditions then apply to each of these two records.
+* Conditions on caller, tenant, model, tool, observe mode and tests select requests: they match a
+  decision and its outcome. The other conditions then apply to each of these two records.
 * Times are those in the records: the wall clock of the sidecar that wrote them.
 """
 
@@ -18,14 +18,16 @@ from itertools import pairwise
 from pathlib import Path
 
 from sidecar.audit.format import counted_denials, log_start, segments
-from sidecar.audit.read import journal_set, lookup, tail
+from sidecar.audit.read import journal_set, lookup, recorded_names, tail
 from sidecar.audit.read.request_rate import RequestRate
 from sidecar.core import canonical
 from sidecar.core.decision import problem_records
 from sidecar.core.log import record
 from sidecar.core.log.record import (
     MODEL_ANNOTATION,
+    SERVED_MODEL_ANNOTATION,
     TEST_ANNOTATION,
+    TOOL_ANNOTATION,
     DecisionRecord,
     OutcomeRecord,
     Record,
@@ -59,7 +61,7 @@ class RecordFilter:
         request: Decision ID; matches the decision and its outcome.
         subjects: Digests of one subject, one for each key.
         tenants: Digests of one tenant.
-        model: The requested model, as it is recorded.
+        model: A requested or served model, in any spelling that a halt of it covers.
         is_observed: Whether the request was let through only because of observe mode.
         is_test: Whether the request says that it is a test.
         first_index: Index of the first record of the log that can match.
@@ -68,6 +70,7 @@ class RecordFilter:
         action: `halt` or `clear`; matches orders of this kind.
         order: ID of an order; matches the order, and the clears that name it.
         requests: Decision IDs; matches these decisions and their outcomes.
+        tool: A requested tool, in any letter case.
     """
 
     since: int | None = None
@@ -89,6 +92,7 @@ class RecordFilter:
     action: str | None = None
     order: str | None = None
     requests: frozenset[str] | None = None
+    tool: str | None = None
 
     @property
     def required_text(self) -> tuple[bytes, ...]:
@@ -100,10 +104,14 @@ class RecordFilter:
         )
 
     @property
+    def has_name(self) -> bool:
+        """Return whether a request must have a certain caller, tenant, model or tool."""
+        return bool(self.subjects or self.tenants) or (self.model, self.tool) != (None, None)
+
+    @property
     def selects_requests(self) -> bool:
         """Return whether there is a condition that `selects` checks."""
-        has_flag = self.is_observed is not None or self.is_test is not None
-        return bool(self.subjects or self.tenants) or self.model is not None or has_flag
+        return self.has_name or self.is_observed is not None or self.is_test is not None
 
     def selects(self, decision: DecisionRecord) -> bool:
         """Return whether a decision fulfils the conditions on its request."""
@@ -111,7 +119,8 @@ class RecordFilter:
         return (
             (not self.subjects or decision.subject_h in self.subjects)
             and (not self.tenants or decision.tenant_h in self.tenants)
-            and self.model in (None, annotations.get(MODEL_ANNOTATION))
+            and (self.model is None or recorded_names.has_model(annotations, self.model))
+            and (self.tool is None or recorded_names.has_tool(annotations, self.tool))
             and self.is_observed in (None, decision.is_observed)
             and self.is_test in (None, TEST_ANNOTATION in annotations)
         )
@@ -144,7 +153,7 @@ class RecordFilter:
     def count_unsearchable(self, record: Record) -> int:
         """Return how many denials a record counts that lack only the fields to match."""
         by_counts = replace(self, trace=None, parent=None)
-        needs_request = self.subjects or self.tenants or self.model is not None or self.is_test
+        needs_request = self.has_name or self.is_test
         if (by_counts == self and not needs_request) or not by_counts.matches(record):
             return 0
         denials = counted_denials.denials_in(record)
@@ -178,9 +187,8 @@ class _SelectedRequests:
         self._texts = [one.encode() for one in record_filter.subjects or record_filter.tenants]
         # Without a condition that a request must meet, records about no request stay.
         self._keeps_others = not (
-            self._texts or record_filter.model is not None or record_filter.is_observed
-            or record_filter.is_test
-        )  # fmt: skip
+            record_filter.has_name or record_filter.is_observed or record_filter.is_test
+        )
 
     def may_contain(self, line: bytes) -> bool:
         if line.endswith(_OUTCOME_END):
@@ -216,6 +224,8 @@ class Stats:
         observed: Permits that were let through only because of observe mode.
         models: Number of decisions by requested model, for the first `MODELS_MAX` names.
         other_models: Decisions that name a further model.
+        served_models, tools: Number of decisions by the model in the route table if that has
+            another name, and by requested tool, for the first `MODELS_MAX` names.
         tests: Number of decisions by the tool that marked the request as a test.
         without_subject: Decisions that name no caller.
         unreadable: Number of lines that are no valid records.
@@ -234,6 +244,8 @@ class Stats:
     observed: int = 0
     models: Counter[str] = field(default_factory=Counter)
     other_models: int = 0
+    served_models: Counter[str] = field(default_factory=Counter)
+    tools: Counter[str] = field(default_factory=Counter)
     tests: Counter[str] = field(default_factory=Counter)
     without_subject: int = 0
     unreadable: int = 0
@@ -279,6 +291,13 @@ class Stats:
                 self.models[model] += 1
             else:
                 self.other_models += 1
+        for key, counts in (
+            (SERVED_MODEL_ANNOTATION, self.served_models),
+            (TOOL_ANNOTATION, self.tools),
+        ):
+            name = annotations.get(key)
+            if name is not None and (name in counts or len(counts) < MODELS_MAX):
+                counts[name] += 1
 
     def percentile_us(self, share: float) -> int | None:
         """Return the duration that a share of the permitted requests did not exceed, or None.

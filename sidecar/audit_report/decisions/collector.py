@@ -19,7 +19,11 @@ from sidecar.audit_report.record_ref import RecordRef
 from sidecar.audit_report.wording import counted
 from sidecar.core.log.record import (
     MODEL_ANNOTATION,
+    RPC_METHOD_ANNOTATION,
+    RUNS_ANNOTATION,
+    SERVED_MODEL_ANNOTATION,
     TEST_ANNOTATION,
+    TOOL_ANNOTATION,
     DecisionRecord,
     EpochRef,
     OutcomeRecord,
@@ -38,10 +42,21 @@ NOT_RECORDED = (
 )
 
 
+class _Names(NamedTuple):
+    model: str | None = None
+    served: str | None = None
+    tool: str | None = None
+
+
+_NO_NAMES = _Names()
+_NAME_KEYS = (MODEL_ANNOTATION, SERVED_MODEL_ANNOTATION, TOOL_ANNOTATION)
+_NEEDS_NO_MODEL = frozenset((RUNS_ANNOTATION, RPC_METHOD_ANNOTATION))
+
+
 class _Group(NamedTuple):
     epoch: EpochRef | None
     policy: str | None
-    model: str | None
+    names: _Names
     running: Models
     is_rest: bool = False
 
@@ -54,6 +69,7 @@ class Collector:
         self._until_ms = NEVER_MS if period.until_ms is None else period.until_ms
         self._tallies: dict[_Group, Tally] = {}
         self._denied_rows = 0
+        self._without_model = 0
         self._timeline = TimelineCounter()
         self._measured = RunningModels()
         self._first_late: RecordRef | None = None
@@ -93,16 +109,17 @@ class Collector:
 
     def _use_models(self, models: Models, until_ms: int) -> None:
         self._running, self._running_until_ms = models, until_ms
-        self._recent: dict[tuple[EpochRef | None, str | None, str | None], Tally] = {}
+        self._recent: dict[tuple[EpochRef | None, str | None, _Names], Tally] = {}
 
     def _add_decision(self, record: DecisionRecord) -> None:
         wall_ms, annotations = record.ts, record.annotations
         if wall_ms >= self._running_until_ms:
             self._use_models(*self._measured.of_worker(self._log, wall_ms))
-        model = None if annotations is UNSET else annotations.get(MODEL_ANNOTATION)
-        tally = self._recent.get((record.epoch, record.policy_sha, model))
+        names = _NO_NAMES if annotations is UNSET else _Names(*map(annotations.get, _NAME_KEYS))
+        self._without_model += names == _NO_NAMES and _NEEDS_NO_MODEL.isdisjoint(annotations or ())
+        tally = self._recent.get((record.epoch, record.policy_sha, names))
         if tally is None:
-            tally = self._tally_of(record, model)
+            tally = self._tally_of(record, names)
         tally.requests += 1
         if wall_ms > tally.last_ms:
             tally.last_ms = wall_ms
@@ -136,7 +153,8 @@ class Collector:
 
     def _add_counted_denials(self, record: StateChangeRecord) -> None:
         for code, count in counted_denials.denials_in(record).items():
-            tally = self._tally(_Group(None, None, None, ()), record)
+            tally = self._tally(_Group(None, None, _NO_NAMES, ()), record)
+            self._without_model += count
             tally.requests += count
             tally.only_counted += count
             tally.not_verified += count if record.seq >= self._signed_size else 0
@@ -155,14 +173,14 @@ class Collector:
             tally.first_ms, tally.first = record.ts, RecordRef(self._log, record.seq)
         tally.count += count
 
-    def _tally_of(self, record: DecisionRecord, model: str | None) -> Tally:
-        group = _Group(record.epoch, record.policy_sha, model, self._running)
-        if model is not None and group not in self._tallies:
+    def _tally_of(self, record: DecisionRecord, names: _Names) -> Tally:
+        group = _Group(record.epoch, record.policy_sha, names, self._running)
+        if names != _NO_NAMES and group not in self._tallies:
             is_denied = record.decision == "deny"
             if len(self._tallies) >= MODEL_ROWS_MAX or (
                 is_denied and self._denied_rows >= DENIED_MODEL_ROWS_MAX
             ):
-                return self._tally(group._replace(model=None, is_rest=True), record)
+                return self._tally(group._replace(names=_NO_NAMES, is_rest=True), record)
             self._denied_rows += is_denied
         tally = self._recent[group[:3]] = self._tally(group, record)
         return tally
@@ -187,7 +205,12 @@ class Collector:
         )
         models = sorted(
             (_model_counts(group, tally) for group, tally in self._tallies.items()),
-            key=lambda row: (row.epoch or 0, row.is_rest, row.requested_model or ""),
+            key=lambda row: (
+                row.epoch or 0,
+                row.is_rest,
+                row.requested_model or "",
+                row.requested_tool or "",
+            ),
         )
         return Section(
             total=total, epochs=tuple(epochs), models=tuple(models),
@@ -197,14 +220,9 @@ class Collector:
 
     def _unknown(self, total: Counts) -> list[str]:
         """Return sentences about what the records of these requests do not say."""
-        without_model = sum(
-            tally.requests
-            for group, tally in self._tallies.items()
-            if group.model is None and not group.is_rest
-        )
         sentences = {
             "No requested model is recorded for {}. A sidecar records it only if its policy reads "
-            "the model, and versions before 0.3.0 never do.": without_model,
+            "the model, and versions before 0.3.0 never do.": self._without_model,
             "No subject is recorded for {}, so a search for a person cannot find them. The policy "
             "sets no audit.subject, or the header was missing or repeated.": total.without_subject,
             "Only the reason and the rule are recorded for the denial of {}, because denials had "
@@ -228,7 +246,8 @@ def _epoch_counts(epoch: EpochRef | None, tallies: list[Tally]) -> EpochCounts:
 
 def _model_counts(group: _Group, tally: Tally) -> ModelCounts:
     return ModelCounts(
-        requested_model=group.model, epoch=None if group.epoch is None else group.epoch.seq,
+        requested_model=group.names.model, served_model=group.names.served,
+        requested_tool=group.names.tool, epoch=None if group.epoch is None else group.epoch.seq,
         policy_sha256=group.policy, running_models=dict(group.running), permitted=tally.permitted,
         observed=sum(reason.count for reason in tally.observed.values()),
         denied=tally.requests - tally.permitted, sent=tally.sent, first=tally.first,

@@ -71,10 +71,12 @@ class EpochCounts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ModelCounts(msgspec.Struct, frozen=True, kw_only=True):
-    """The requests for one model, under one epoch and policy, while the same model files ran.
+    """The requests for one model or tool, under one epoch and policy, with the same model files.
 
     Attributes:
         requested_model: What the client asked for; None if the record does not say.
+        served_model: The name of that model in the route table, if it is another one.
+        requested_tool: The MCP tool that the client called, or None.
         running_models: Name and digest of the model files that the sidecar had measured last; empty
             if it measures none.
         not_verified: Requests of this row whose record no verified checkpoint covers.
@@ -92,6 +94,8 @@ class ModelCounts(msgspec.Struct, frozen=True, kw_only=True):
     first: RecordRef
     not_verified: int = 0
     is_rest: bool = False
+    served_model: str | None = None
+    requested_tool: str | None = None
 
 
 class Bucket(msgspec.Struct, frozen=True, kw_only=True):

@@ -19,8 +19,9 @@ _TERMS = (
     "only while it holds a *lease*, a permission that the authority renews every few seconds."
 )
 _MODELS = (
-    "The *model asked for* is what the client wrote in its request, if the gate reads it. *Model "
-    "files* are what the gate had last measured beside the service."
+    "The *model asked for* is what the client wrote in its request, if the gate reads it. It is "
+    "*served as* the model that the route table names for it. *Model files* "
+    "are what the gate had last measured beside the service."
 )
 _REPLAY = (
     "For the *replay*, each recorded request was decided again under the policy that was signed "
@@ -137,11 +138,13 @@ def _reasons(title: str, field: str, section: Section, numbers: LogNumbers) -> C
 
 def _models(section: Section, numbers: LogNumbers) -> Content:
     def cells(row: ModelCounts) -> list[Content]:
-        asked = row.requested_model
-        name: Content = parts.small("not recorded") if asked is None else parts.code(asked)
+        asked, tool = row.requested_model, row.requested_tool
+        name: Content = parts.code(asked) if asked else not tool and parts.small("not recorded")
         return [
             parts.lines(
-                "all further models" if row.is_rest else name,
+                "all further models and tools" if row.is_rest else name,
+                row.served_model and ("served as ", parts.code(row.served_model)),
+                tool and ("tool ", parts.code(tool)),
                 parts.small("first: ", numbers.record(row.first)),
                 bool(row.not_verified)
                 and (parts.count(row.not_verified, "warning"), " not verified"),

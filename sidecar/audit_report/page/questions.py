@@ -3,6 +3,7 @@
 from collections.abc import Callable, Iterable
 from typing import NamedTuple
 
+from sidecar.audit_report.decisions.section import ModelCounts
 from sidecar.audit_report.document import Report
 from sidecar.audit_report.logs.section import Finding
 from sidecar.audit_report.page import stops, words
@@ -134,16 +135,26 @@ def _wrongly_served(report: Report) -> Answer:
     return Answer("None found", "open" if gaps else "plain", text, 3)
 
 
+def _names(row: ModelCounts) -> tuple[str | None, ...]:
+    return row.requested_model, row.served_model, row.requested_tool
+
+
 def _what_answered(report: Report) -> Answer:
     rows = [row for row in report.decisions.models if row.permitted]
     if not rows:
         return Answer("", "plain", "The logs record no permitted request.", 3)
-    names = (row.requested_model for row in sorted(rows, key=lambda row: -row.permitted))
-    models = listed(f"“{words.shortened(name, 40)}”" for name in names if name is not None)
-    unnamed = sum(row.permitted for row in rows if row.requested_model is None and not row.is_rest)
-    text = f"Clients asked for {models}" if models else "The records name no model"
-    if models and unnamed:
+    rows.sort(key=lambda row: -row.permitted)
+    models, served, tools = (
+        listed(f"“{words.shortened(name, 40)}”" for name in names if name is not None)
+        for names in zip(*map(_names, rows), strict=True)
+    )
+    unnamed = sum(row.permitted for row in rows if not any(_names(row)) and not row.is_rest)
+    said = [models and f"Clients asked for {models}", served and f"The routes served {served}"]
+    text = ". ".join(filter(None, said)) or "The records name no model"
+    if (models or served) and unnamed:
         text += f"; {plural(unnamed, 'record names', 'records name')} no model"
+    if tools:
+        text += f". Clients called these tools: {tools}"
     policies = len({row.policy_sha256 for row in rows if row.policy_sha256})
     versions = listed(log.version for log in report.logs.logs if log.version)
     gates = f"Epochgate {versions}" if versions else "The gates"

@@ -51,11 +51,13 @@ def _row(request: SubjectRequest) -> list[Content]:
     # The proof of the outcome is in the same folder as that of the decision.
     files = (*request.proofs[:1], *(file.rpartition("/")[2] for file in request.proofs[1:]))
     model = request.requested_model and f"model {request.requested_model}"
+    served = request.served_model and f"served as {request.served_model}"
+    tool = request.requested_tool and f"tool {request.requested_tool}"
     return [
         parts.time(request.at_ms),
         parts.lines(
             parts.code(f"{request.method} {request.path}"),
-            parts.small(joined([model, f"ID\xa0{request.decision_id}"])),
+            parts.small(joined([model, served, tool, f"ID\xa0{request.decision_id}"])),
         ),
         parts.lines(
             parts.label(request.decision, "warning" if is_observed else "plain"),

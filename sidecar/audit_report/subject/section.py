@@ -33,6 +33,8 @@ class SubjectRequest(msgspec.Struct, frozen=True, kw_only=True):
     proofs: tuple[str, ...]
     is_proved: bool
     problem: str = ""
+    served_model: str | None = None
+    requested_tool: str | None = None
 
 
 class Section(msgspec.Struct, frozen=True, kw_only=True):

@@ -22,7 +22,13 @@ from sidecar.audit_report.subject.section import Section, SubjectRequest
 from sidecar.audit_report.subject_proofs.search import PROVED, UNPROVED, RequestRecord, Search
 from sidecar.core.log import proof_bundle, record
 from sidecar.core.log.note import NoteKey
-from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord, OutcomeRecord
+from sidecar.core.log.record import (
+    MODEL_ANNOTATION,
+    SERVED_MODEL_ANNOTATION,
+    TOOL_ANNOTATION,
+    DecisionRecord,
+    OutcomeRecord,
+)
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.enforcement import LET_THROUGH
 
@@ -153,6 +159,8 @@ def _request(decision: DecisionRecord, entry: _Entry, ended: _Entry | None) -> S
         at_ms=decision.ts, record=RecordRef(entry.log, decision.seq),
         decision_id=decision.decision_id, method=decision.method, path=decision.path,
         requested_model=annotations.get(MODEL_ANNOTATION),
+        served_model=annotations.get(SERVED_MODEL_ANNOTATION),
+        requested_tool=annotations.get(TOOL_ANNOTATION),
         epoch=None if decision.epoch is None else decision.epoch.seq,
         policy_sha256=decision.policy_sha, rule=decision.rule, decision=word,
         reason=decision.reason or (None if outcome is None else outcome.reason), end=end,

@@ -17,6 +17,7 @@ from sidecar.cli.output import console
 from sidecar.cli.output.console import print_json, table
 from sidecar.cli.output.state_changes import quote, reason_name
 from sidecar.core.rules.enforcement import LET_THROUGH
+from sidecar.fleet_view.names import list_names
 
 UNVERIFIED = "not verified; see: epochgate audit verify"
 NOT_RECORDED = (
@@ -31,6 +32,8 @@ Examples:
   epochgate audit query AUDIT_FOLDER --end abort --reason halt-global   # cut by a halt
   epochgate audit query AUDIT_FOLDER --kind clear                       # who cleared what
   epochgate audit query AUDIT_FOLDER --observed                         # served, though denied
+  epochgate audit query AUDIT_FOLDER --model llama3.2                   # also llama3.2:latest
+  epochgate audit query AUDIT_FOLDER --tool wipe --decision permit      # calls of an MCP tool
 """
 
 
@@ -193,6 +196,13 @@ def _describe_requests(totals: Stats) -> Iterator[str]:
         yield "models asked for: " + ", ".join(f"{n:,} {text}" for n, text in counts if n)
     elif recorded:
         yield "models asked for: none is recorded"
+    for title, names in (
+        ("served under another name", totals.served_models),
+        ("tools asked for", totals.tools),
+    ):
+        if names:
+            listed = [f"{count:,} {quote(name)}" for name, count in names.most_common()]
+            yield f"{title}: {list_names(listed, SHOWN_MODELS)}"
     if totals.tests:
         tools = ", ".join(f"{count:,} {quote(tool)}" for tool, count in totals.tests.most_common())
         yield f"say that they are tests, and are in all counts: {tools}"
@@ -224,6 +234,8 @@ def _stats_json(totals: Stats) -> Mapping[str, object]:
         ],
         "observed": totals.observed, "models": dict(totals.models.most_common()),
         "other_models": totals.other_models, "tests": dict(totals.tests),
+        "served_models": dict(totals.served_models.most_common()),
+        "tools": dict(totals.tools.most_common()),
         "without_subject": totals.without_subject, "not_recorded": NOT_RECORDED,
         "permitted_us": {
             name: totals.percentile_us(share)

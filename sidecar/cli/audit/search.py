@@ -59,7 +59,7 @@ def _parse_reason(_: click.Context, __: click.Parameter, value: str | None) -> s
     raise click.BadParameter(f"{value!r} is no reason code; see: epochgate explain")
 
 
-def _parse_model(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
+def _parse_name(_: click.Context, __: click.Parameter, value: str | None) -> str | None:
     return value and requested_model.recorded_name(value.encode(errors="surrogateescape"))
 
 
@@ -86,8 +86,12 @@ _FILTERS = (
     click.option("--request", help="Only the records about the request with this decision ID."),
     click.option("--parent", help="Only decisions about children of the request with this "
                                   "decision ID."),
-    click.option("--model", callback=_parse_model, metavar="NAME",
-                 help="Only the requests that asked for this model, as far as the gate knew it."),
+    click.option("--model", callback=_parse_name, metavar="NAME",
+                 help="Only the requests that asked for this model or were served by it, as far "
+                      "as the gate knew it. Like a halt, the search ignores letter case, a "
+                      "default tag and a registry."),
+    click.option("--tool", callback=_parse_name, metavar="NAME",
+                 help="Only the requests that called this MCP tool, in any letter case."),
     click.option("--observed/--no-observed", "is_observed", default=None,
                  help="Only, or without, the requests that were let through only because of "
                       "observe mode."),
@@ -99,7 +103,7 @@ _FILTERS = (
 )  # fmt: skip
 _PLAIN_FIELDS = (
     "decision", "reason", "route", "trace", "request", "parent", "action", "order", "model",
-    "is_observed", "is_test",
+    "tool", "is_observed", "is_test",
 )  # fmt: skip
 
 

@@ -36,7 +36,7 @@ class Finding:
         subject: The request or the sidecar that this is about.
         result: What happened, in a few words.
         code: The reason code, or None if nothing went wrong.
-        noted: Cause, problem, address and advice on retries, by the names of their annotations.
+        noted: Model, tool, cause, problem, address and advice on retries, as annotations.
         rule: The rule of the policy that decided, or None.
         counted: Denials with the same reason and rule that the log has only counted.
     """
@@ -69,6 +69,9 @@ class Finding:
             "cause": told.cause.code if told else None,
             "why": told.summary if told else self.code,
             "rule": self.rule,
+            "model": self.noted.get(record.MODEL_ANNOTATION),
+            "served_model": self.noted.get(record.SERVED_MODEL_ANNOTATION),
+            "tool": self.noted.get(record.TOOL_ANNOTATION),
             "counted": self.counted,
             "address": self.noted.get(record.ADDRESS_ANNOTATION),
             "problem": self.noted.get(record.PROBLEM_ANNOTATION),
@@ -85,7 +88,8 @@ class Finding:
             f"{self.counted:,} more with this reason and rule, without a record or a decision ID"
         )
         labels = {
-            "why": "Why", "rule": "Rule", "address": "Address", "problem": "Problem",
+            "why": "Why", "rule": "Rule", "model": "Model", "served_model": "Served as",
+            "tool": "Tool", "address": "Address", "problem": "Problem",
             "counted": "Counted", "retryable": "Retryable", "means": "Meaning",
             "check": "What to do",
         }  # fmt: skip

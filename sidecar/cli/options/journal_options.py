@@ -19,7 +19,11 @@ from sidecar.core.log import note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import (
     MODEL_ANNOTATION,
+    RPC_METHOD_ANNOTATION,
+    RUNS_ANNOTATION,
+    SERVED_MODEL_ANNOTATION,
     TEST_ANNOTATION,
+    TOOL_ANNOTATION,
     DecisionRecord,
     OutcomeRecord,
     Record,
@@ -148,7 +152,11 @@ def _record_fields(entry: Record) -> Iterator[str]:
 def _annotations(entry: DecisionRecord) -> Iterator[str]:
     others = dict(entry.annotations or {})
     others.pop("traceparent", None)
-    for name, key in (("model", MODEL_ANNOTATION), ("test", TEST_ANNOTATION)):
+    for name, key in (
+        ("model", MODEL_ANNOTATION), ("served", SERVED_MODEL_ANNOTATION),
+        ("rpc", RPC_METHOD_ANNOTATION), ("tool", TOOL_ANNOTATION), ("runs", RUNS_ANNOTATION),
+        ("test", TEST_ANNOTATION),
+    ):  # fmt: skip
         if key in others:
             yield f"{name}={quote(others.pop(key))}"
     if others:

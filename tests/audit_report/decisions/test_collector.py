@@ -124,3 +124,14 @@ def test_the_reason_code_of_a_newer_version_is_counted_with_its_earliest_record(
         tallies.append(tally.Tally(place, at, at, requests=1, denied=denied))
     (reason,) = tally.add_up(tallies).denied_by_reason
     assert (reason.name, reason.count, reason.first.seq) == ("unknown", 2, 1)
+
+
+def test_served_models_and_tools_have_rows_and_need_no_requested_model():
+    pod = Pod(NOWHERE)
+    pod.permit(FIRST, at=1, annotations={MODEL_ANNOTATION: "gpt-4", "served-model": "big"})
+    pod.permit(FIRST, at=2, annotations={"rpc-method": "tools/call", "requested-tool": "wipe"})
+    pod.permit(FIRST, at=3, annotations={"runs": "nothing"})
+    section = count(pod)
+    rows = [(row.requested_model, row.served_model, row.requested_tool) for row in section.models]
+    assert rows == [(None, None, None), (None, None, "wipe"), ("gpt-4", "big", None)]
+    assert not any("No requested model" in sentence for sentence in section.not_recorded)

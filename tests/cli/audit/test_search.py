@@ -10,7 +10,7 @@ from sidecar.cli.audit.commands import audit
 from sidecar.cli.audit.digest import digest as digest_command
 from sidecar.cli.audit.search import TYPES
 from sidecar.cli.options import period_options, subject_options
-from sidecar.core.log.record import TEST_ANNOTATION
+from sidecar.core.log.record import MODEL_ANNOTATION, TEST_ANNOTATION
 from sidecar.core.reason import Reason
 from tests import builders
 from tests.audit.subjects import logs
@@ -23,8 +23,8 @@ def folder(tmp_path, monkeypatch):
     (tmp_path / "key").write_text(KEY.hex())
     (tmp_path / "other").write_text(OTHER_KEY.hex())
     requests = [
-        request("alice", model=b"llama"),
-        request("bob", model=b"x id=1", observed=Reason.POLICY_DENY),
+        request("alice", annotations=((MODEL_ANNOTATION, "llama"),)),
+        request("bob", annotations=((MODEL_ANNOTATION, "x id=1"),), observed=Reason.POLICY_DENY),
         request("alice", "alice"),
         request("alice", annotations=((TEST_ANNOTATION, "bench"),)),
     ]

@@ -18,7 +18,7 @@ export function createRecord(node, redraw) {
   function draw() {
     const { record, meaning, copies, error } = answer;
     if (error) return part(node.id, null, h("p", null, error), facts(children));
-    const model = record.annotations?.["requested-model"];
+    const { "requested-model": model, "served-model": served, "requested-tool": tool } = record.annotations ?? {};
     const searchable = (title, name, value) => value && [title, searchLink(`${name}:${value}`, value)];
     return part([sign(record), " ", verdict(record)], mark("reported"),
       h("p", null, request(record)), meaning && h("p", { class: "gap" }, meaning),
@@ -29,7 +29,8 @@ export function createRecord(node, redraw) {
         ["Instance", h("a", { href: link("health", { instance: node.instance }) }, node.instance)],
         record.parent_id && ["Parent", decisionLink(record.parent_id)], children,
         searchable("Reason", "reason", record.reason), searchable("Route", "route", record.route),
-        model && ["Model", model], record.rule && ["Rule", record.rule], searchable("Trace", "trace", record.trace_id),
+        model && ["Model", model], served && ["Served as", served], tool && ["Tool", tool],
+        record.rule && ["Rule", record.rule], searchable("Trace", "trace", record.trace_id),
         searchable("Subject", "subject", record.subject_h), searchable("Tenant", "tenant", record.tenant_h),
         record.epoch && ["Epoch", h("a", { href: link("governance", { epoch: record.epoch.seq }) }, record.epoch.seq)],
         ["Log", copies.map(({ folder, differs }) => h("p", null, folder, differs && " (differs)"))]),
