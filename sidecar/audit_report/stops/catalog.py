@@ -10,8 +10,7 @@ from msgspec import UNSET
 
 from sidecar.audit_report.stops.stop import Kind, Order
 from sidecar.core.canonical import Count, Id16
-from sidecar.core.decision.partial_halts import halt_reason
-from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord
+from sidecar.core.decision.partial_halts import PARTIAL_KINDS, halt_reason
 from sidecar.core.objects import halt, report
 from sidecar.core.objects.halt import Scope
 from sidecar.core.objects.signers import SignedBy
@@ -21,8 +20,6 @@ QUARANTINE_CODES = frozenset(
     reason.code for reason in (Reason.EQUIVOCATION, Reason.AUTHORITY_CONFLICT, Reason.QUARANTINED)
 )
 STOP_CODES = QUARANTINE_CODES | {Reason.HALT_GLOBAL.code, Reason.HALT_SCOPED.code}
-
-_PARTIAL_KINDS = ("route", "model", "tenant")
 
 
 class RecordedOrder(msgspec.Struct, frozen=True):
@@ -80,7 +77,7 @@ class KnownStop:
     def is_partial(self) -> bool:
         """Whether it denies some requests of a sidecar, and leaves the gate open for others."""
         scope = self.scope
-        return scope is not None and scope.kind in _PARTIAL_KINDS and bool(scope.value)
+        return scope is not None and scope.kind in PARTIAL_KINDS and bool(scope.value)
 
     @property
     def codes(self) -> frozenset[str]:
@@ -100,17 +97,6 @@ class KnownStop:
             own_name = report.instance_name(scope.value, instance[-report.NAME_DIGITS :])
             return not scope.value or instance == own_name
         return scope.kind != "instance" or halt_reason(scope, "", instance) is not None
-
-    def covers(self, decision: DecisionRecord) -> bool | None:
-        """Return whether a request is in its scope, or None if the record does not show that."""
-        if self.scope is None or not self.is_partial:
-            return True
-        named: str | None = None  # a record has only a keyed digest of the tenant
-        if self.scope.kind == "route":
-            named = decision.route
-        elif self.scope.kind == "model" and decision.annotations:
-            named = decision.annotations.get(MODEL_ANNOTATION)
-        return None if named is None else named == self.scope.value
 
 
 class Catalog:

@@ -7,18 +7,24 @@ import msgspec
 
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.stops.catalog import Catalog, KnownStop
+from sidecar.audit_report.stops.coverage import Coverage
 from sidecar.audit_report.stops.log_reader import LogReader
 from sidecar.audit_report.stops.stop import Counts, Effect, Section, State, Stop
 from sidecar.core.log.record import Record
 
 EFFECTS_MAX = 200  # logs that are listed for one stop
+WITHOUT_FILES = (
+    "The policy or the route table of some permits was not found, so only their records were "
+    "compared with halts of models and tools. Records do not show all aliases, or that a service "
+    "runs no model or tool. The governance log has these files."
+)
 
 
 class StopCollector:
     """Follows the stops of a catalog, and those that the logs add to it, through several logs."""
 
-    def __init__(self, period: Period, catalog: Catalog) -> None:
-        self._period, self._catalog = period, catalog
+    def __init__(self, period: Period, catalog: Catalog, coverage: Coverage) -> None:
+        self._period, self._catalog, self._coverage = period, catalog, coverage
         self._name = ""
         self._reader: LogReader | None = None
         self._effects: defaultdict[KnownStop, list[Effect]] = defaultdict(list)
@@ -29,7 +35,8 @@ class StopCollector:
         """Begin a log with this origin. If it is the current log, its records are read anew."""
         if name != self._name:
             self._end_log()
-        self._name, self._reader = name, LogReader(name, self._catalog, self._period)
+        self._name = name
+        self._reader = LogReader(name, self._catalog, self._period, self._coverage)
 
     def add(self, record: Record) -> None:
         """Read the next record of the current log, also if it lies outside the period."""
@@ -41,10 +48,13 @@ class StopCollector:
         self._end_log()
         known = [stop for stop in self._catalog.all_stops() if self._touches_period(stop)]
         stops = tuple(self._describe(stop) for stop in known)
+        limits = [*_limits(stops, self._unexplained)]
+        if self._coverage.has_lacked_files:
+            limits.append(WITHOUT_FILES)
         return Section(
             stops, self._in_period["refused"], self._in_period["cut"],
             tuple(fault for stop in known for fault in _faults(stop, self._effects[stop])),
-            tuple(_limits(stops, self._unexplained)),
+            tuple(limits),
         )  # fmt: skip
 
     def _end_log(self) -> None:
@@ -123,8 +133,8 @@ def _limits(stops: Sequence[Stop], unexplained: int) -> Iterator[str]:
         )
     if any(stop.counts.maybe_passed_before for stop in stops):
         yield (
-            "Records contain no tenant in plain text, and not always the model. Requests of which "
-            "they do not show whether a halt covered them are counted apart."
+            "Records contain no tenant in plain text, and not always the model or the tool. "
+            "Requests of which they do not show whether a halt covered them are counted apart."
         )
     if any(effect.delay_ms is not None for stop in stops for effect in stop.effects):
         yield "A delay compares the clock of the signer with the clock of a pod."

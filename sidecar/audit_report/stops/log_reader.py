@@ -25,6 +25,7 @@ from sidecar.audit_report.stops.catalog import (
     RecordedOrder,
     parse_recorded_order,
 )
+from sidecar.audit_report.stops.coverage import Coverage
 from sidecar.audit_report.stops.progress import Progress
 from sidecar.audit_report.stops.stop import Effect, Moment
 from sidecar.core.decision.snapshot import State
@@ -33,6 +34,7 @@ from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, State
 RECENT_PERMITS = 10_000  # kept for a halt that becomes known only through this log
 CLEAR_DELAY_MAX_MS = 60_000  # how long after a clear a log without orders may still obey the halt
 
+_UNSURE_KINDS = ("model", "tool")
 _ORIGIN = re.compile(r"(?:.*/)?(.*?)(-worker-[0-9]+|-follower)?", re.DOTALL)
 
 
@@ -44,12 +46,13 @@ class LogReader:
         unexplained: Number of those for which no stop is known.
     """
 
-    def __init__(self, name: str, catalog: Catalog, period: Period) -> None:
+    def __init__(self, name: str, catalog: Catalog, period: Period, coverage: Coverage) -> None:
         parts = _ORIGIN.fullmatch(name)
         assert parts is not None, "the pattern matches every text"
         self.in_period = Counter[str]()
         self.unexplained = 0
         self._name, self._catalog, self._period = name, catalog, period
+        self._coverage = coverage
         self._instance, self._is_worker = parts[1], "worker" in (parts[2] or "")
         self._upcoming = sorted(catalog.stops.values(), key=lambda stop: -stop.began_at)
         self._all: dict[KnownStop, Progress] = {}
@@ -106,7 +109,8 @@ class LogReader:
     def _follow(self, stop: KnownStop) -> Progress | None:
         """Return the progress of a stop, or None if the stop does not concern this sidecar."""
         if stop not in self._all and stop.concerns(self._instance):
-            progress = self._all[stop] = Progress(stop, self._started_at, stop.codes)
+            progress = Progress(stop, self._started_at, stop.codes, self._coverage)
+            self._all[stop] = progress
             if progress.codes:
                 self._open.append(progress)
                 self._count_recent_permits(progress)
@@ -187,12 +191,13 @@ class LogReader:
 
     def _add_denials(self, code: str, moment: Moment, count: int, record: Record) -> None:
         denial, until_ms = record if type(record) is DecisionRecord else None, record.ts
-        possible = [
-            progress
-            for progress in self._open
-            if code in progress.codes
-            and (denial is None or progress.stop.covers(denial) is not False)
-        ]
+        with_code = [progress for progress in self._open if code in progress.codes]
+        possible = [one for one in with_code if denial is None or one.covers(denial) is not False]
+        if not possible:
+            # The record can name another model or tool although the gate was not sure of it.
+            possible = [
+                one for one in with_code if one.stop.scope and one.stop.scope.kind in _UNSURE_KINDS
+            ]
         if denial is None and not possible:
             # A worker can write its count long after a partial halt has ended.
             possible = [
@@ -208,7 +213,7 @@ class LogReader:
                 or [one for one in uncleared if one.is_ordered_at(moment.at)]
                 or _nearest(possible, moment.at)
             )
-            # A closed gate denies a request before its route, model or tenant is looked at.
+            # A closed gate denies a request before its route, model, tool or tenant is looked at.
             possible = [one for one in possible if not one.stop.is_partial] or possible
         self._count(possible, "refused", moment, count)
 

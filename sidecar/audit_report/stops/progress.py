@@ -4,6 +4,7 @@ from collections import Counter
 from dataclasses import dataclass, field
 
 from sidecar.audit_report.stops.catalog import KnownStop
+from sidecar.audit_report.stops.coverage import Coverage
 from sidecar.audit_report.stops.stop import Counts, Effect, Moment
 from sidecar.core.log.record import DecisionRecord
 
@@ -15,6 +16,7 @@ class Progress:
     Attributes:
         started_at: When the process had started that first met the stop.
         codes: The reason codes of the stop, which are looked up for each denial.
+        coverage: Tells which requests are in the scope of a partial halt.
         obeyed: The first record that shows that the process had the stop.
         has_record: Whether the log has the record of the halt or of the conflict. Only then does
             the order of the records prove that a permit was given in spite of the stop.
@@ -26,6 +28,7 @@ class Progress:
     stop: KnownStop
     started_at: int
     codes: frozenset[str]
+    coverage: Coverage
     obeyed: Moment | None = None
     cleared: Moment | None = None
     resumed: Moment | None = None
@@ -44,13 +47,18 @@ class Progress:
         ended_at = self.stop.ended_at
         return self.stop.began_at <= at and (ended_at is None or at < ended_at)
 
+    def covers(self, decision: DecisionRecord) -> bool | None:
+        """Return whether a request is in the scope of the stop, or None if that is not known."""
+        scope = self.stop.scope
+        return scope is None or not self.stop.is_partial or self.coverage.covers(scope, decision)
+
     def add_permit(self, permit: DecisionRecord) -> None:
         """Count a permit if it is in the scope of the stop and was given after the signing."""
         if self.is_held:
-            if self.stop.covers(permit):
+            if self.covers(permit):
                 self.counts["passed_during"] += 1
         elif self.obeyed is None and self.stop.halt is not None and self.is_ordered_at(permit.ts):
-            covered = self.stop.covers(permit)
+            covered = self.covers(permit)
             if covered is not False:
                 self.counts["passed_before" if covered else "maybe_passed_before"] += 1
 

@@ -2,6 +2,7 @@
 
 from sidecar.audit_report.governance import Governance
 from sidecar.audit_report.period import Period
+from sidecar.audit_report.stops import coverage
 from sidecar.audit_report.stops.catalog import Catalog, parse_recorded_order
 from sidecar.audit_report.stops.collector import StopCollector
 from sidecar.audit_report.stops.stop import Section
@@ -17,7 +18,7 @@ class Collector(StopCollector):
     def __init__(self, period: Period, governance: Governance) -> None:
         catalog = Catalog()
         add_history(catalog, governance.history, period)
-        super().__init__(period, catalog)
+        super().__init__(period, catalog, coverage.from_governance(governance))
 
 
 def add_history(catalog: Catalog, history: History, period: Period) -> None:

@@ -1,15 +1,19 @@
 """`epochgate halts`: list halts with their clears and signers, and what they did in audit logs."""
 
 from collections.abc import Callable, Sequence
+from functools import lru_cache
 from pathlib import Path
 
 import click
 
 from sidecar import clock
 from sidecar.audit.read import journal_set, verifier
+from sidecar.audit_report.governance import Governance
 from sidecar.audit_report.period import Period
+from sidecar.audit_report.stops import coverage
 from sidecar.audit_report.stops.catalog import Catalog
 from sidecar.audit_report.stops.collector import StopCollector
+from sidecar.audit_report.stops.coverage import Coverage
 from sidecar.audit_report.stops.section import add_history
 from sidecar.authority.evidence.history import order_signers
 from sidecar.authority.signing import peer_objects, regions
@@ -27,8 +31,10 @@ from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.unreached_regions import REPAIR
 from sidecar.core.log.record import Record
+from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.peers import redis_keys
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
@@ -67,14 +73,19 @@ def halts(
     that is in force.
     """
     catalog, faults, region_problem = Catalog(), list[str](), None
+    in_scope = coverage.from_governance(Governance())
     if governance_folders:
         trust_file = find_trust_file(options.trust_file, options.config)
         governance = GovernanceOptions(governance_folders, trust_file).load(period)
         add_history(catalog, governance.history, period)
         faults += governance.faults
+        in_scope = coverage.from_governance(governance)
     elif options.config or options.peers or not logs:
-        region_problem = _add_from_peers(catalog, options.resolve())
-    collector = StopCollector(period, catalog)
+        target = options.resolve()
+        found = target.run(lambda peers: read_all_orders(peers, target.trust, clock.now().wall))
+        region_problem = _add_from_peers(catalog, target, found)
+        in_scope = _coverage_from_peers(target, found)
+    collector = StopCollector(period, catalog, in_scope)
     faults += _read_logs(logs, collector)
     section = collector.section()
     has_records = bool(logs or governance_folders)
@@ -93,9 +104,29 @@ def halts(
         raise CliError(f"halts: {region_problem}", console.INCOMPLETE)
 
 
-def _add_from_peers(catalog: Catalog, target: PeerTarget) -> str | None:
+def _coverage_from_peers(target: PeerTarget, found: PeerOrders) -> Coverage:
+    """Return a comparison that reads files from the answering peers when it needs them."""
+    trust = found.trust
+
+    def find_epoch(sha256: str) -> Predicate | None:
+        keys = (redis_keys.epoch_key(trust.domain, sha256),)
+        raws, _ = target.run(lambda peers: peer_objects.read_unverified(answering(peers), keys))
+        epochs = filter(None, (peer_objects.open_linked(raw, sha256) for raw in raws))
+        return next((epoch.predicate for epoch in epochs), None)
+
+    def find_blob(sha256: str) -> bytes | None:
+        blobs = target.run(lambda peers: peer_objects.read_blobs(answering(peers), trust, [sha256]))
+        return blobs.get(sha256)
+
+    def answering(peers: Sequence[Peer]) -> Sequence[Peer]:
+        return peer_objects.answering(peers, found.results)
+
+    cached = lru_cache(coverage.FILES_MAX)
+    return Coverage(cached(find_epoch), cached(find_blob))
+
+
+def _add_from_peers(catalog: Catalog, target: PeerTarget, found: PeerOrders) -> str | None:
     """Add the orders on the peers. Return why the list may not hold for each region, or None."""
-    found = target.run(lambda peers: read_all_orders(peers, target.trust, clock.now().wall))
     answered, need = found.answered, found.trust.body.quorum.r
     if not answered:
         why = explain_failures(found.results)

@@ -119,7 +119,7 @@ class PartialHalts:
     ) -> Objection | None:
         found = sources.resolve(head, header)
         names, problem = found.models, found.model_problem
-        halted = _with_last_parts(self.models, sources.separator)
+        halted = with_last_parts(self.models, sources.separator)
         if listed is not None and listed.only is not None:
             # The signed name may be out of date, so a request for a halted name is denied as well.
             if any(_is_covered(halted, name, sources.spelling) for name in names):
@@ -250,7 +250,7 @@ def _check_names(
 
 
 @lru_cache(maxsize=8)
-def _with_last_parts(halted: frozenset[bytes], separator: str) -> frozenset[bytes]:
+def with_last_parts(halted: frozenset[bytes], separator: str) -> frozenset[bytes]:
     """Return the halted names, and the last part of each one that the service would split.
 
     The names of a request are split, so a halt of BASE:ADAPTER would otherwise match none of them.

@@ -1,5 +1,7 @@
 """The notes that explain unusual times."""
 
+from sidecar.audit_report.governance import Governance
+from sidecar.audit_report.stops import coverage
 from sidecar.audit_report.stops.catalog import KnownStop
 from sidecar.audit_report.stops.progress import Progress
 from sidecar.audit_report.stops.stop import Moment, Order
@@ -9,7 +11,9 @@ STOP = KnownStop("id", 1000, Scope("global", ""), Order("id", "digest", 1000, "w
 
 
 def effect(**fields):
-    return Progress(STOP, 0, STOP.codes, has_record=True, **fields).effect("log", is_worker=False)
+    in_scope = coverage.from_governance(Governance())
+    progress = Progress(STOP, 0, STOP.codes, in_scope, has_record=True, **fields)
+    return progress.effect("log", is_worker=False)
 
 
 def test_an_effect_before_the_signing_is_explained_by_the_clocks():

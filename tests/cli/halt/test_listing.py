@@ -8,9 +8,13 @@ from click.testing import CliRunner
 from sidecar.audit.format import segments
 from sidecar.cli.halt.listing import halts
 from sidecar.cli.output.console import VERIFICATION_FAILED
+from sidecar.core import canonical
 from sidecar.core.objects.trust import Role
+from sidecar.core.peers import redis_keys
 from tests import builders
 from tests.audit_report.builders import Authority, Pod
+from tests.cli.halt.signed_names import READS_TOOLS, files
+from tests.cli.operator_session import Operator
 from tests.rotation import with_holders
 
 ADA = f"Ada ({builders.signer(Role.HALT, 1).key_id[:16]})"
@@ -75,3 +79,19 @@ def test_a_permit_during_a_halt_is_an_error(authority, pod):
     pod.permit(authority.epoch, at=3100)
     pod.write()
     assert "were permitted after" in run(pod, status=VERIFICATION_FAILED).stderr
+
+
+@pytest.mark.redis
+def test_the_policy_on_the_peers_shows_that_a_service_runs_no_model(valkeys, tmp_path):
+    operator = Operator(tmp_path, valkeys)
+    (tmp_path / "policy.json").write_bytes(rules := files(READS_TOOLS)[0])
+    operator.issue()
+    operator.halt("model:big")
+    [listed], newest = operator.json("halts"), operator.newest()
+    pod = Pod(tmp_path / "logs")
+    signed = {"epoch": {"seq": 1, "sha": newest["sha256"]}, "policy_sha": canonical.digest(rules)}
+    pod.decide(None, at=listed["issued_at"] - builders.NOW + 1, **signed)
+    pod.write()
+    assert operator.json("halts", "--audit", pod.folder)[0]["counts"]["maybe_passed_before"] == 0
+    operator.on_peers("DEL", redis_keys.blob_key("test", canonical.digest(rules)))
+    assert operator.json("halts", "--audit", pod.folder)[0]["counts"]["maybe_passed_before"] == 1
