@@ -303,9 +303,9 @@ ADVICE: dict[str, Advice] = {
         "changes or a sidecar restarts.",
         "Run `epochgate status` to see why the halt was signed. `epochgate clear` ends the halt."),
     "EG902": Advice(
-        "A signed halt stops this service or instance, or the route, model or tenant of this "
-        "request. If the sidecar cannot determine the model or the tenant of a request, it denies "
-        "the request as well.",
+        "A signed halt stops this service or instance, or the route, model, tool or tenant of "
+        "this request. If the sidecar cannot determine the model, the tool or the tenant of a "
+        "request, it denies the request as well, and the response says why.",
         "Run `epochgate status` to see all halts, and what each halt stops. `epochgate clear` ends "
         "a halt."),
     "EG903": Advice(
@@ -324,9 +324,10 @@ ADVICE: dict[str, Advice] = {
         "Report the bug, and add the sidecar's log from the time of the denial."),
     "EG907": Advice(
         "A beat mentions a signed order that no peer serves. The order may be a halt, so the "
-        "sidecar denies all requests.",
+        "sidecar denies all requests. Sidecars before version 0.5.0 also report this after a halt "
+        "of a tool, which they cannot read.",
         "Check whether a peer lost its data. Publish the halts again, or wait until the peers "
-        "agree."),
+        "agree. If a tool was halted, upgrade the older sidecars; a clear does not help them."),
     "EG908": Advice(
         "The sidecar would have forwarded this request, but `listen.mirror` is set. A mirror only "
         "decides about copies of requests, and never connects to the service.",

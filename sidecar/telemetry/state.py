@@ -6,6 +6,7 @@ the status port can read it.
 
 from sidecar.core import demands
 from sidecar.core.decision.explanation import explain_closed_gate
+from sidecar.core.decision.partial_halts import PARTIAL_KINDS
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.decision.validations import validate
 from sidecar.core.instant import NS_PER_MS, Now
@@ -81,7 +82,7 @@ def _halt(order: Order, snapshot: Snapshot) -> dict[str, object]:
     if order.body.halt_id in evidence:
         stops = "all"
     else:
-        stops = "matching" if scope.kind in ("route", "model", "tenant") else "nothing"
+        stops = "matching" if scope.kind in PARTIAL_KINDS else "nothing"
     return {
         "id": order.body.halt_id,
         "scope": scope.kind,

@@ -9,7 +9,6 @@ from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.core import readable
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
-from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.fleet_view.names import list_names
@@ -59,15 +58,16 @@ async def find_old_readers(
     now: WallMs,
 ) -> list[str]:
     """Return a sentence for each feature that an authority or one of the members cannot read."""
-    builds = await _authority_builds(peers, trust, await peer_objects.read_beats(peers, trust, now))
+    builds = await read_authority_builds(peers, trust, now)
     builds |= {member.name: member.report.body.build for member in members}
-    return [text for feature in features if (text := _describe(feature, builds))]
+    return [text for feature in features if (text := describe_old(feature, builds))]
 
 
-async def _authority_builds(
-    peers: Sequence[PeerLike], trust: Trust, beats: Sequence[Beat]
+async def read_authority_builds(
+    peers: Sequence[PeerLike], trust: Trust, now: WallMs
 ) -> dict[str, str]:
-    builds = {}
+    """Return the name and the version of each running authority."""
+    builds, beats = {}, await peer_objects.read_beats(peers, trust, now)
     newest = {beat.issuer: beat for beat in sorted(beats, key=lambda beat: beat.body.issued_at)}
     for issuer, beat in newest.items():
         key = redis_keys.build_key(trust.domain, issuer)
@@ -83,7 +83,8 @@ def _is_in_scope(member: Member, plan: EpochPlan) -> bool:
     return all(value in names for value, names in zip(values, lists, strict=True) if names)
 
 
-def _describe(feature: readable.Feature, builds: Mapping[str, str]) -> str:
+def describe_old(feature: readable.Feature, builds: Mapping[str, str]) -> str:
+    """Return a sentence that names the processes which cannot read a feature; empty if all can."""
     old = [
         f"{name} (version {build[:32]})"
         for name, build in builds.items()

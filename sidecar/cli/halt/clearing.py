@@ -14,7 +14,7 @@ from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.authority.signing.peer_orders import PeerOrders
 from sidecar.cli.fleet_status import reports
-from sidecar.cli.halt import compacting, delivery, quarantine
+from sidecar.cli.halt import compacting, delivery, old_processes, quarantine
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console
@@ -75,6 +75,8 @@ def clear_halt(
     if undo and output != "json":
         console.print_text("To undo this, halt again:", f"  {undo}", err=True)
     compacting.compact_if_due(target, found, request.requested_by, keys)
+    if halt and halt.body.scope.kind == "tool" and (old := old_processes.after_clear(members)):
+        console.print_text(f"warning: clear: {old}", err=True)
     _warn_of_other_halts(others, members)
     reach.check("clear", "whose sidecars may stay closed")
 

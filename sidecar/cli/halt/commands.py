@@ -37,6 +37,8 @@ Example:
   epochgate halt --config authority.yaml --key keys/halt-1.key --reason "model misbehaves"
   epochgate halt --config authority.yaml --key keys/halt-1.key --reason "leak" \\
     --scope service:chat
+  epochgate halt --key keys/halt-1.key --reason "bad answers" --scope model:llama3.2
+  epochgate halt --key keys/halt-1.key --reason "deletes data" --scope tool:wipe
 """
 CLEAR_EXAMPLE = """\b
 Example:
@@ -55,10 +57,11 @@ Example:
 @REASON
 @click.option("--scope", default="global", show_default=True, metavar="KIND[:NAME]",
               help="What to stop: global for all traffic, service:NAME, instance:NAME, route:NAME, "
-                   "model:NAME or tenant:NAME. With `drill`, the order is only a test and stops "
-                   "nothing.")  # fmt: skip
+                   "model:NAME, tool:NAME or tenant:NAME. With `drill`, the order is only a test "
+                   "and stops nothing.")  # fmt: skip
 @click.option("--force", is_flag=True,
-              help="Halt a route even if the signed route table does not have it.")  # fmt: skip
+              help="Halt a route even if the signed route table does not have it, or a tool even "
+                   "if running processes are too old for that.")  # fmt: skip
 @REQUESTED_BY
 @output_option
 def halt(
@@ -76,11 +79,13 @@ def halt(
     clear`.
 
     A halt of a service, an instance or a route denies all requests to this service, instance or
-    route. A halt of a model denies requests for this model, and requests whose model is unknown. A
-    halt of a tenant denies requests of this tenant, and requests whose tenant is unknown.
+    route. A halt of a model, an MCP tool or a tenant denies the requests for it, and the requests
+    whose model, tool or tenant is unknown. A halt of a model ignores letter case, a default tag and
+    a registry. It stops aliases and fallbacks if the route table lists them.
 
     The command never asks for confirmation. It refuses a route that the signed route table does not
-    have. For any other unknown name, it signs the halt and prints a warning.
+    have, and a tool while a running process is older than version 0.5.0. For any other unknown
+    name, it signs the halt and prints a warning.
 
     The route table can exempt paths for health checks and metrics. Sidecars always forward requests
     for exempt paths.

@@ -3,9 +3,10 @@
 * Most halts are published before anything is read. The checks follow, on the peers that stored it.
 * Two halts need a look-up first: one for a route, and one whose key the local trust document does
   not know. Each peer is asked on its own, and the first peer that confirms the halt ends the wait.
-* A halt is refused only if a read quorum has answered and none of these peers confirms it. With
-  fewer answers, a silent peer could hold a newer epoch or trust document. With several regions, the
-  answers must be enough for a read quorum in each.
+* A halt of a tool is refused if a peer shows, within a short time, a process that cannot read it.
+* Any other halt is refused only if a read quorum has answered and none of these peers confirms it.
+  With fewer answers, a silent peer could hold a newer epoch or trust document. With several
+  regions, the answers must be enough for a read quorum in each.
 """
 
 import asyncio
@@ -19,8 +20,9 @@ from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
 from sidecar.authority.signing.peer_failures import advise
 from sidecar.authority.signing.peer_objects import TooFewPeersError
 from sidecar.cli.fleet_status import other_deployment, reports
-from sidecar.cli.halt import delivery, known_names
+from sidecar.cli.halt import delivery, known_names, old_processes
 from sidecar.cli.halt.drills import prepare_drill
+from sidecar.cli.halt.invocation_findings import BEFORE_SIGNING
 from sidecar.cli.halt.known_names import KnownNames
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
@@ -58,12 +60,13 @@ class _Outcome:
     members: Sequence[Member]
     other_epoch: str | None
     repaired: Mapping[str, str]
+    too_old: str
 
 
 def place_halt(
     target: PeerTarget, request: OrderRequest, keys: Sequence[Signer], output: str, *, force: bool
 ) -> None:
-    """Sign and publish a halt; with `force`, also for a route that the route table lacks.
+    """Sign and publish a halt; with `force`, also for an unknown route or despite old processes.
 
     Raises:
         CliError: nothing was signed, no peer stored the halt, sidecars ignore it, or it may not
@@ -71,9 +74,14 @@ def place_halt(
     """
     route = request.value if request.kind == "route" and not force else None
     trust = target.trust
+    if request.kind in BEFORE_SIGNING:
+        with suppress(OSError):  # a closed pipe or a full disk must not prevent the halt
+            console.print_text(f"note: halt: {BEFORE_SIGNING[request.kind]}", err=True)
     try:
         if route is not None or _key_problem(trust, keys):
             trust = target.run(lambda peers: _look_up(peers, target.trust, keys, route))
+        if request.kind == "tool" and not force:
+            target.run(lambda peers: old_processes.refuse_if_any(peers, trust))
         if request.kind == "drill":
             request = target.run(lambda peers: prepare_drill(peers, trust, request, None))
         now = clock.now().wall
@@ -137,7 +145,7 @@ async def _publish(peers: Sequence[Peer], trust: Trust, order: Order) -> _Outcom
     results = await delivery.deliver(peers, trust, order)
     note = asyncio.get_running_loop().call_later(SLOW_CHECKS_S, _print_stored, order, results)
     try:
-        return await _check(peer_objects.answering(peers, results), trust, results)
+        return await _check(peer_objects.answering(peers, results), trust, order, results)
     finally:
         note.cancel()
 
@@ -151,7 +159,9 @@ def _print_stored(order: Order, results: dict[str, str]) -> None:
         )
 
 
-async def _check(peers: Sequence[Peer], trust: Trust, results: dict[str, str]) -> _Outcome:
+async def _check(
+    peers: Sequence[Peer], trust: Trust, order: Order, results: dict[str, str]
+) -> _Outcome:
     now = clock.now().wall
     with suppress(CeremonyError):  # two documents contradict each other
         trust = await peer_objects.find_newest_trust(peers, trust, now)
@@ -159,7 +169,9 @@ async def _check(peers: Sequence[Peer], trust: Trust, results: dict[str, str]) -
     names = await known_names.read_names(peers, trust, now)
     other = None if names else await other_deployment.describe_other_epoch(peers, trust)
     members = await reports.read_instances(peers, trust, now)
-    return _Outcome(results, trust, names, members, other, repaired)
+    is_tool = order.body.scope.kind == "tool"
+    too_old = await old_processes.find(peers, trust, members) if is_tool else ""
+    return _Outcome(results, trust, names, members, other, repaired, too_old)
 
 
 def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
@@ -177,10 +189,12 @@ def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
         fields |= {"instances": stopped, "undo": undo}
     delivery.print_delivery("halt", reach, outcome.results, output, fields)
     _check_accepted(order, outcome)
-    if doubt := known_names.scope_warning(scope, outcome.names, members):
-        console.print_text(f"warning: halt: {doubt}", err=True)
+    if outcome.too_old:
+        console.print_text(f"warning: halt: {old_processes.after_halt(outcome.too_old)}", err=True)
+    if doubts := known_names.describe_doubts(scope, outcome.names, members):
+        console.print_text(*doubts, err=True)
     if output != "json" and undo is not None:
-        _print_effect(order, outcome, stopped, has_doubt=bool(doubt))
+        _print_effect(order, outcome, stopped, has_doubt=bool(doubts))
         console.print_text("To end the halt:", f"  {undo}", err=True)
     reach.check("halt", "whose sidecars go on serving")
 
@@ -192,7 +206,7 @@ def _print_effect(
     if stopped:
         count = reports.count_instances(len(stopped), len(members))
         console.print_text(f"The halt stops {count}: {list_names(stopped)}", err=True)
-    elif members and (scope.kind in ("model", "tenant") or not has_doubt):
+    elif members and (scope.kind in ("model", "tool", "tenant") or not has_doubt):
         names = list_names([member.name for member in members])
         console.print_text(f"The halt applies to such requests on: {names}", err=True)
     if scope.kind == "route" and outcome.names and scope.value in outcome.names.routes:

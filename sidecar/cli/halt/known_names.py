@@ -1,10 +1,10 @@
 """Compare the name in the scope of a halt with those in the newest epoch and in the reports.
 
 Only the list of routes is complete. A service or an instance may be silent, and clients may name
-any model or tenant. So an unknown name of these kinds is only worth a warning.
+any model, tool or tenant. So an unknown name of these kinds is only worth a warning.
 """
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from sidecar.authority.issuer_driver import PeerLike
@@ -12,6 +12,8 @@ from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.cli.halt import invocation_findings
+from sidecar.cli.halt.invocation_findings import ServiceFiles
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core import canonical
 from sidecar.core.instant import WallMs
@@ -20,10 +22,11 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Scope
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
 from sidecar.core.rules.routes import RouteTableBody
+
+OTHER_SERVICES = "services without an entry"
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,14 +37,14 @@ class KnownNames:
     """
 
     epoch: Epoch
-    services: Sequence[tuple[RouteTableBody, Sequence[PolicyBody]]]
+    services: Sequence[ServiceFiles]
     entries: Collection[str] = ()
 
     @property
     def routes(self) -> Mapping[str, Sequence[str]]:
         """Name of each route -> its paths in all route tables."""
         paths: dict[str, list[str]] = {}
-        for route in (route for table, _ in self.services for route in table.routes):
+        for route in (route for files in self.services for route in files.table.routes):
             paths[route.name] = [*dict.fromkeys((*paths.get(route.name, ()), *route.paths))]
         return paths
 
@@ -56,10 +59,15 @@ async def read_names(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> Kn
         rules, table = await peer_objects.read_policy_and_routes(peers, trust, state.newest)
         entries = await service_entries.read_entries(peers, trust, state.newest)
         plan = EpochPlan(rules or b"", table or b"", 0, entries=entries)
-        plans = (plan, *map(plan.for_service, entries.by_service))
+        users = {(plan.routes, plan.policy): [OTHER_SERVICES] if entries.by_service else []}
+        for service in entries.by_service:
+            own = plan.for_service(service)
+            users.setdefault((own.routes, own.policy), []).append(service)
         services = [
-            (canonical.load(table, RouteTableBody, routes.MAX_BYTES), _variants(rules))
-            for table, rules in dict.fromkeys((one.routes, one.policy) for one in plans)
+            ServiceFiles(
+                names, canonical.load(table, RouteTableBody, routes.MAX_BYTES), _variants(rules)
+            )
+            for (table, rules), names in users.items()
         ]
     except (TooFewPeersError, CeremonyError, ProtocolError):
         return None
@@ -82,8 +90,15 @@ def route_problem(names: KnownNames, route: str) -> str | None:
     return f"epoch {names.epoch.seq} has no route {route} (routes: {valid})"
 
 
-def scope_warning(scope: Scope, names: KnownNames | None, members: Sequence[Member]) -> str | None:
-    """Return a warning if a halt may stop other requests than intended, or None."""
+def describe_doubts(scope: Scope, names: KnownNames | None, members: Sequence[Member]) -> list[str]:
+    """Return the warnings and notes about a halt that may stop other requests than intended."""
+    if names is not None and scope.kind in ("model", "tool"):
+        return list(invocation_findings.describe(scope, names.services, names.epoch.seq))
+    warning = _scope_warning(scope, names, members)
+    return [f"warning: halt: {warning}"] if warning else []
+
+
+def _scope_warning(scope: Scope, names: KnownNames | None, members: Sequence[Member]) -> str | None:
     kind, value = scope.kind, scope.value
     if kind in ("global", "drill"):
         return None
@@ -100,35 +115,30 @@ def scope_warning(scope: Scope, names: KnownNames | None, members: Sequence[Memb
     if kind == "route":
         problem = route_problem(names, value)
         return problem and f"{problem}, so the halt stops nothing"
-    return _attribute_warning(names, kind, value)
+    return _tenant_warning(names, value)
 
 
-def _attribute_warning(names: KnownNames, kind: str, value: str) -> str | None:
+def _tenant_warning(names: KnownNames, tenant: str) -> str | None:
     number = names.epoch.seq
-    known = set(names.epoch.predicate.scope.tenants if kind == "tenant" else ())
-    for table, policies in names.services:
-        header = getattr(table.attributes, kind, None)
-        in_body = [kind == "model" and isinstance(one.model, ModelBody) for one in policies]
-        if table.routes and not isinstance(header, str) and not (in_body and all(in_body)):
+    known = set(names.epoch.predicate.scope.tenants)
+    for _, table, policies in names.services:
+        header = table.attributes and table.attributes.tenant
+        if table.routes and not header:
             if len(names.services) > 1:
                 return (
                     f"the route table {table.name} of epoch {number} names no header for the "
-                    f"{kind} (spec.attributes), so the halt stops every request of the services "
+                    "tenant (spec.attributes), so the halt stops every request of the services "
                     "that use it"
                 )
             return (
-                f"the route table of epoch {number} names no header for the {kind} "
+                f"the route table of epoch {number} names no header for the tenant "
                 "(spec.attributes), so the halt stops every request"
             )
-        known.update(_attribute_values(policies, kind, header))
-    if value in known:
+        for body in policies:
+            known.update((body.budgets and body.budgets.tenants) or ())
+            lines = (line for rule in body.rules for line in rule.headers)
+            known.update(line.value for line in lines if line.name == header)
+    if tenant in known:
         return None
-    hint = suggest_name(value, known) or "; check that clients spell it exactly like this"
-    return f"epoch {number} and its policy list no {kind} {value}{hint}"
-
-
-def _attribute_values(policies: Sequence[PolicyBody], kind: str, header: object) -> Iterator[str]:
-    for body in policies:
-        if isinstance(listed := getattr(body.budgets, f"{kind}s", None), tuple):
-            yield from listed
-        yield from (one.value for rule in body.rules for one in rule.headers if one.name == header)
+    hint = suggest_name(tenant, known) or "; the halt applies only to exactly this name"
+    return f"epoch {number} and its policy list no tenant {tenant}{hint}"

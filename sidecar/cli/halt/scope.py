@@ -22,7 +22,7 @@ _INSTANCE = (
 )
 _VALUE = (
     re.compile(r"[\x21-\x2b\x2d-\x7e](?:[\x20-\x2b\x2d-\x7e]{0,254}[\x21-\x2b\x2d-\x7e])?"),
-    "printable ASCII without commas, at most 256, as it stands in the header",
+    "printable ASCII without commas, of at most 256 characters",
 )
 _VALUE_RULES = {
     "service": _NAME, "route": _NAME, "instance": _INSTANCE, "model": _VALUE, "tenant": _VALUE,

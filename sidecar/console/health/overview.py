@@ -9,6 +9,7 @@ from sidecar.console.health.census import Entry
 from sidecar.console.health.monitor import Monitor, Observation
 from sidecar.console.server.context import Context
 from sidecar.core.decision import faults
+from sidecar.core.decision.partial_halts import PARTIAL_KINDS
 from sidecar.fleet_view import problems
 from sidecar.fleet_view.names import list_names
 
@@ -150,7 +151,7 @@ def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str
     for stops, body in sorted(counted, key=lambda pair: -pair[0]):
         kind, value = body.scope.kind, body.scope.value
         effect = f"It applies to {stops:,} instance{'s' * (stops != 1)}."
-        if value and kind in ("route", "model", "tenant"):
+        if value and kind in PARTIAL_KINDS:
             effect = "The gates stay open, and deny the requests that match."
         halts.append({
             "id": body.halt_id, "issued_ms": body.issued_at, "stops": stops, "effect": effect,

@@ -1,0 +1,33 @@
+"""Earlier releases cannot read a halt of a tool, and do what the command says about them."""
+
+import pytest
+
+from sidecar.cli.output.console import BAD_DATA
+from tests.drills.harness.members import until
+from tests.upgrade.operated_fleet import CONFIG, keys
+from tests.upgrade.releases import CURRENT, VERSIONS
+
+pytestmark = [pytest.mark.redis, pytest.mark.slow]
+
+HALT = ("halt", *CONFIG, "--reason=test", "--scope=tool:wipe", *keys("halt", 1))
+
+
+def test_the_halt_is_refused_and_after_a_forced_one_an_upgrade_opens_the_gate(operated, earlier):
+    fleet = operated
+    name = fleet.sidecar.status()["instance"]
+    until("the sidecar reports", lambda: name in fleet.use(CURRENT, "status", *CONFIG))
+    refused = fleet.run(*HALT)
+    assert refused.status == BAD_DATA
+    assert "2 running processes are older: authority" in refused.err
+    assert f"{name} (version {VERSIONS[earlier.name]})" in refused.err
+
+    halt_id = fleet.read(CURRENT, *HALT, "--force")["halt_id"]
+    until("the sidecar sees the halt", lambda: "EG609" in "".join(fleet.sidecar.lines()))
+    fleet.expect_answer("")
+    fleet.replace(fleet.authority, CURRENT)
+    fleet.expect_answer("EG907")
+
+    cleared = fleet.run("clear", halt_id, *CONFIG, *keys("resume"))
+    assert (cleared.status, name in cleared.err.partition("warning")[2]) == (0, True)
+    fleet.replace(fleet.sidecar, CURRENT)
+    fleet.expect_answer("")
