@@ -20,6 +20,7 @@ from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, State
 from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.explain.advice import ADVICE
 
+_NAMES = (record.MODEL_ANNOTATION, record.SERVED_MODEL_ANNOTATION, record.TOOL_ANNOTATION)
 _ENDS = {
     "permit": "permitted and answered",
     "abort": "permitted, but ended early",
@@ -166,9 +167,10 @@ def _of_records(decision: DecisionRecord, later: Sequence[Record]) -> Finding:
         result = "permitted, but the client disconnected"
     else:
         result = _ENDS[outcome.outcome] + (f" (status {outcome.status})" if outcome.status else "")
+    names = {key: value for key, value in finding.noted.items() if key in _NAMES}
     if outcome is None or outcome.reason is None:
         observed = "; only observe mode let it through" if decision.is_observed else ""
-        return replace(finding, result=result + observed, noted={})
+        return replace(finding, result=result + observed, noted=names)
     notes = (one for one in later if problem_records.decision_id_in(one))
     noted = next((one.detail for one in notes if isinstance(one, StateChangeRecord)), {})
-    return replace(finding, result=result, code=outcome.reason, noted=noted)
+    return replace(finding, result=result, code=outcome.reason, noted={**noted, **names})
