@@ -6,6 +6,7 @@ import shutil
 
 import pytest
 
+from tests.cli.scaffold.scripted_service import cards, scripted_service
 from tests.paths import ROOT
 from tests.walkthroughs.terminal import free_port_range
 
@@ -14,6 +15,7 @@ MODELS = "curl -si http://127.0.0.1:17001/v1/models"
 PERMIT = "x-epochgate-decision: permit"
 LISTENERS = "ss -Hltn | wc -l"
 OUTPUT = "cat .terminal/job-*"
+EPOCH_END = """epochgate epoch show -o json 2>&1 | grep -oPm1 '"not_after": \\K\\d+'"""
 PROCESSES = "grep -ls 'run.[sac]\\|valkey-[s]' /proc/[0-9]*/cmdline | wc -l"
 
 
@@ -165,3 +167,38 @@ def test_ctrl_c_does_not_wait_for_a_running_stream(isolated):
     client, _ = isolated.start(f"curl -sN 127.0.0.1:17001/v1/chat/completions -d '{body}'", "data:")
     assert isolated.end(pid, "INT") == 0
     assert isolated.attempt(f"wait {client}")[0], "the client can tell that the stream was cut"
+
+
+def test_the_list_of_models_follows_a_service_that_starts_late_and_changes(terminal, tmp_path):
+    port = free_port_range()
+    chat = f"""curl -si 127.0.0.1:{port}/v1/chat/completions -d '{{"model": "any"}}'"""
+    command = f"epochgate up {port + 1} --listen {port} --policy llama-cpp --no-console"
+    pid, output = terminal.start(command, STARTED)
+    assert "not listed, because the service does not answer" in output
+    answers = cards("llamacpp", "first") | {"/v1/chat/completions": {}}
+    answers["/.well-known/agent.json"] = {"url": f"http://localhost:{port + 1}"}
+    with scripted_service(answers, port + 1):
+        assert "A2A card" in terminal.until(OUTPUT, r"Models: first, .*\(epoch 2\)")
+        terminal.run("epochgate epoch renew --not-after 1h")
+        end = terminal.run(EPOCH_END)
+        answers |= cards("llamacpp", "it's new")
+        terminal.run('epochgate halt --scope "model:it\'s new" --reason test')
+        terminal.until(OUTPUT, r"Models: it's new, .*\(epoch 4\)")
+        terminal.until(chat, "EG902")
+        assert terminal.run(EPOCH_END) == end
+        terminal.run("epochgate clear")
+        terminal.end(pid)
+
+        pid, output = terminal.start("epochgate up", STARTED)
+        assert "4, kept from the last start" in output
+        terminal.run(re.search(r"epochgate halt --scope .*", output)[0])
+        terminal.until(chat, "EG902")
+        table = (tmp_path / ".epochgate/routes.yaml").read_text()
+        (tmp_path / "mine.yaml").write_text(table.replace("/v1/health", "/mine"))
+        terminal.run("epochgate epoch issue --routes mine.yaml --keep")
+        terminal.end(pid)
+
+        answers |= cards("llamacpp", "third")
+        _, output = terminal.start("epochgate up", STARTED)
+        assert "5, kept from the last start" in output
+        assert "onlyModel is it's new, but the service has third" in output

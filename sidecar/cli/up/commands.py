@@ -128,9 +128,12 @@ def _run(
             gate.start_peers(server)
         current = gate.start(files, loader.load_routes(folder / ROUTES_FILE))
         source = policy_file if current.plan.policy == files[0] else None
+        summary = None
+        if reader is not None:
+            summary = route_models.describe(gate.signed_routes, now, models, reader.declared)
         service = report.Service(
             _describe_service(gate.signed_routes, now.service, found),
-            reader and route_models.describe(gate.signed_routes, now.service, models),
+            summary,
             route_models.first_name(gate.signed_routes, now.service),
         )
         # The console starts last, so that it does not delay the gate.

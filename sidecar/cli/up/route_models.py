@@ -9,11 +9,13 @@ from sidecar.cli.scaffold.policies import ROUTES_FILE
 from sidecar.cli.up import policy_choice
 from sidecar.cli.up.record import Record
 from sidecar.core import canonical
+from sidecar.core.request.model_names import Spelling
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
-from sidecar.core.rules.served_models import ServedModelBody
+from sidecar.core.rules.served_models import ServedModelBody, ServedModels
 
 _Listed = tuple[tuple[ServedModelBody, ...], bool]  # the models, and whether it is `onlyModel`
+_SPELLING = Spelling(ignores_case=True, suffixes=(b":latest",))  # halts ignore at least these
 
 
 def update_file(folder: Path, record: Record, found: ModelList, declared: ModelBody) -> None:
@@ -30,11 +32,15 @@ def update_file(folder: Path, record: Record, found: ModelList, declared: ModelB
         record.save(folder)
 
 
-def describe(signed_routes: bytes, service: str, found: ModelList) -> str:
+def describe(signed_routes: bytes, record: Record, found: ModelList, declared: ModelBody) -> str:
     """Return one line about the models in the route table that is in force."""
-    lists = _lists(signed_routes, service)
+    lists = _lists(signed_routes, record.service)
     if lists <= {(found.models, found.is_only)}:
-        return found.describe()
+        if found.models:
+            return found.describe()
+        effect = "of any model stops all" if declared.only_listed else "can miss other names"
+        remedy = "until it lists some" if found.may_change else f"unless {ROUTES_FILE} names them"
+        return f"{found.describe()}; a halt {effect} {remedy}"
     signed = ModelList(*max(lists, key=lambda one: len(one[0])))
     if not signed.models:
         return f"not listed in your route table; the service has {found.describe()}"
@@ -68,6 +74,18 @@ def _problem(models: tuple[ServedModelBody, ...], found: ModelList, *, is_only: 
             return f"onlyModel is {models[0].name}, but the service has {found.describe()}"
     elif found.is_only and len(models) > 1:
         return f"the route table lists several models, but the service runs {found.describe()}"
+    elif models:
+        return _missing_link(ServedModels(models), ServedModels(found.models))
+    return ""
+
+
+def _missing_link(signed: ServedModels, found: ServedModels) -> str:
+    """Return a clause about a listed name that runs another listed model, if the table lacks it."""
+    names = dict(found.entries())
+    for name in signed.names:
+        running = [alias for model in found.run_for(name, _SPELLING) for alias in names[model]]
+        if missed := signed.named_by(running, _SPELLING) - set(signed.run_for(name, _SPELLING)):
+            return f"the route table does not say that {name.decode()} runs {min(missed).decode()}"
     return ""
 
 

@@ -24,6 +24,7 @@ from sidecar.cli.up.gate import Gate
 from sidecar.cli.up.record import Record
 from sidecar.config import units
 from sidecar.config.traffic import Address
+from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
 
 POLL_S = 10  # each request adds a line to the log of the service
@@ -79,8 +80,8 @@ class ServiceWatch:
         while not self._news.empty():
             if isinstance(news := self._news.get(), str):
                 console.print_text(news, err=True)
-            else:
-                self._on_models(news)
+            elif self._reader is not None:
+                self._on_models(news, self._reader.declared)
 
     def _follow(self, service: Address, found: str | None, *, has_listened: bool) -> None:
         while not has_listened:
@@ -108,11 +109,11 @@ class ServiceWatch:
         table = routes.parse(self._gate.signed_routes)
         return discovery_check.warnings(service, found, self._gate.url, table)
 
-    def _on_models(self, found: ModelList) -> None:
+    def _on_models(self, found: ModelList, declared: ModelBody) -> None:
         if found == self._shown and not self._failure:
             return
         try:
-            seq = self._sign(found)
+            seq = self._sign(found, declared)
         except (CeremonyError, CliError, OSError) as error:
             if (failure := str(error)) != self._failure:
                 problem = "the models of the service have changed, but no epoch could be signed"
@@ -121,14 +122,13 @@ class ServiceWatch:
             return
         self._shown, self._failure = found, ""
         if seq or found != NO_ANSWER:
-            text = route_models.describe(self._gate.signed_routes, self._record.service, found)
+            text = route_models.describe(self._gate.signed_routes, self._record, found, declared)
             console.print_text(f"Models: {text}" + (f" (epoch {seq})" if seq else ""))
         self._warn_if_outdated()
 
-    def _sign(self, found: ModelList) -> int | None:
+    def _sign(self, found: ModelList, declared: ModelBody) -> int | None:
         """Return the number of the new epoch, or None if none was needed."""
-        assert self._reader is not None, "only a reader finds models"
-        route_models.update_file(self._folder, self._record, found, self._reader.declared)
+        route_models.update_file(self._folder, self._record, found, declared)
         is_unedited = policy_choice.has_unedited_routes(self._folder, self._record)
         built = loader.load_routes(self._folder / ROUTES_FILE) if is_unedited else None
         return self._gate.refresh_routes(built)

@@ -1,12 +1,14 @@
 """A service is recognised by the content of its answers, not by a status alone."""
 
 import asyncio
+import json
 
 import pytest
 from aiohttp import web
 
 from sidecar.cli.up.recognition import recognise
 from sidecar.config.traffic import Address
+from tests.cli.scaffold.scripted_service import scripted_service
 
 REPLY = '{"jsonrpc": "2.0", "id": 1, "result": {}}'
 
@@ -52,3 +54,16 @@ async def test_the_policy_fits_the_answers(aiohttp_raw_server, answers, policy):
     assert await asyncio.to_thread(recognise, Address("127.0.0.1", server.port)) == policy
     if policy is not None:
         assert set(methods) == ({"GET", "POST", "DELETE"} if policy == "mcp" else {"GET"})
+
+
+@pytest.mark.parametrize(
+    ("location", "policy"),
+    [("/mcp/", "mcp"), ("http://SELF/mcp/", "mcp"), ("http://OTHER/mcp/", None), ("/x", None)],
+)
+def test_only_the_redirect_to_the_slash_on_the_same_server_is_followed(location, policy):
+    replies = {"/mcp/": json.loads(REPLY), "/x": json.loads(REPLY)}
+    with scripted_service(replies) as other, scripted_service(dict(replies)) as service:
+        location = location.replace("SELF", str(service.address))
+        service.answers["/mcp"] = 307, {"location": location.replace("OTHER", str(other.address))}
+        assert recognise(service.address) == policy
+    assert not other.seen

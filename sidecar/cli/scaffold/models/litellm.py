@@ -9,13 +9,12 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 
 from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, Answer, Entry
+from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
 from sidecar.cli.scaffold.probe import Json, member, objects, texts
 
 _FALLBACKS = (
     "fallbacks", "context_window_fallbacks", "content_policy_fallbacks", "default_fallbacks",
 )  # fmt: skip
-_UNKNOWN = ""  # no entry has this name, so an entry that uses it is left out
 
 
 def ask(inquiry: Inquiry) -> Answer:
@@ -68,7 +67,7 @@ def _entries(groups: dict[str, list[Json]]) -> list[Entry]:
             model = _model(deployment)
             # An automatic router picks a model for each request.
             if not model or "*" in model or model.startswith("auto_router/"):
-                entry.uses.append(_UNKNOWN)
+                entry.uses.append(UNKNOWN)
             entry.labels.append(model)
             entry.uses += texts(deployment.get("silent_model"))  # gets a copy of each request
             by_model[_without_provider(model)].append(name)
@@ -84,7 +83,7 @@ def _aliases(settings: Json, groups: dict[str, list[Json]]) -> Iterator[Entry]:
         if alias and group in groups:
             yield Entry([group, alias])
         elif alias in groups:
-            yield Entry([alias], uses=[_UNKNOWN])
+            yield Entry([alias], uses=[UNKNOWN])
 
 
 def _fallbacks(settings: Json, name: str) -> Iterator[str]:
@@ -96,7 +95,7 @@ def _fallbacks(settings: Json, name: str) -> Iterator[str]:
                 is_same = _without_provider(pattern) == _without_provider(name)
                 if is_same or pattern == "model" or fnmatchcase(name, pattern):
                     # A fallback with its own parameters can lead anywhere.
-                    yield from [_UNKNOWN] if objects(targets) else texts(targets)
+                    yield from [UNKNOWN] if objects(targets) else texts(targets)
 
 
 def _model(parameters: Json) -> str:

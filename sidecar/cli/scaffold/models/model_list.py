@@ -15,6 +15,7 @@ from sidecar.core.rules.served_models import ModelName, ServedModelBody
 
 ENTRIES_MAX = 500
 MAX_BYTES = 128 * 1024  # as JSON; several routes can have the list, and `up` keeps two copies
+UNKNOWN = ""  # no entry has this name, so an entry that uses it is left out
 _NAMES_SHOWN = 5
 
 
@@ -89,13 +90,13 @@ def build(answer: Answer, spelling: Spelling) -> ModelList:
         entry.names = list(filter(_can_sign, entry.names))
     kept = _complete_entries(entries, owners)
     if not kept:
-        return ModelList(remark="no model of the service can be named in a route table")
+        return ModelList(remark="each model has an unusable name or can run others")
     models = tuple(_body(entry, owners, spelling) for entry in kept)
     if len(msgspec.json.encode(models)) > MAX_BYTES:
         return too_long
     remarks = [answer.remark] if answer.remark else []
     if left_out := len(entries) - len(kept):
-        remarks.append(f"{left_out} left out, whose name or fallback cannot be listed")
+        remarks.append(f"{left_out} left out for an unusable name or because they can run others")
     return ModelList(
         tuple(sorted(models, key=lambda one: one.name)), answer.is_only, "; ".join(remarks)
     )

@@ -4,12 +4,13 @@ Names with one digest are aliases, as after `ollama cp`. A model that was create
 has its own digest but the same weights, so a halt of the original has to stop it too.
 """
 
+import contextlib
 import json
 import re
 from collections import defaultdict
 
 from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, Answer, Entry
+from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
 from sidecar.cli.scaffold.probe import Json, member, objects, texts
 
 _WEIGHTS = re.compile(r"^FROM .*sha256[-:]([0-9a-f]{64})", re.MULTILINE)
@@ -23,20 +24,21 @@ def ask(inquiry: Inquiry) -> Answer:
         raise RefusedError("the list of the service is too long")
     entries: dict[str, Entry] = {}
     origins: dict[str, tuple[str, str]] = {}
-    remark = ""
     # The original is older than its copies, and gives the model its name.
     for tag in sorted(tags, key=lambda one: (texts(one.get("modified_at")), _name(one))):
         name = _name(tag)
         digest = "".join(texts(tag.get("digest"))) or name
         entries.setdefault(digest, Entry([])).names += [name, name.removesuffix(":latest")]
-        try:
+        with contextlib.suppress(RefusedError):
             origins[digest] = _origin(inquiry, tag, digest)
-        except RefusedError:
-            remark = "the service did not say which of them have the same weights"
     for gone in inquiry.known.keys() - entries.keys():
         del inquiry.known[gone]
+    if entries and not origins:  # a server that only imitates the list
+        return Answer(list(entries.values()), remark="which of them share weights is not known")
+    for digest in entries.keys() - origins.keys():
+        entries[digest].uses.append(UNKNOWN)
     _link(entries, origins)
-    return Answer(list(entries.values()), remark=remark)
+    return Answer(list(entries.values()))
 
 
 def _name(tag: Json) -> str:

@@ -24,19 +24,26 @@ def with_models(routes: str, listed: ModelList) -> str:
     """Return a route table in which each route to the first upstream names the models."""
     if not listed.models:
         return routes
-    spec = _members(_members(yaml.compose(routes, yaml.BaseLoader))["spec"])
+    root = yaml.compose(routes, yaml.BaseLoader)
+    assert root is not None, "a ready-made route table is not empty"
+    spec = _members(_members(root)["spec"])
     upstream = next(iter(_members(spec["upstreams"])))
     for route in reversed(spec["routes"].value):
         members = _members(route)
         if members["upstream"].value != upstream:
             continue
-        lines = [
-            f"{key}: {routes[value.start_mark.index : value.end_mark.index].rstrip()}"
-            for key, value in members.items()
-        ]
-        start, last = route.start_mark, route if route.flow_style else route.value[-1][1]
+        start = route.start_mark
+        if route.flow_style:
+            end = route.end_mark.index
+            lines = [
+                f"{key}: {routes[value.start_mark.index : value.end_mark.index]}"
+                for key, value in members.items()
+            ]
+        else:  # the ready-made tables have `upstream` last
+            end = members["upstream"].end_mark.index
+            lines = [routes[start.index : end]]
         block = f"\n{' ' * start.column}".join([*lines, *_lines(listed)])
-        routes = routes[: start.index] + block + routes[last.end_mark.index :]
+        routes = routes[: start.index] + block + routes[end:]
     return routes
 
 
