@@ -16,7 +16,8 @@ from tests.valkey import free_port
 # ruff: noqa: F811, the tests take these fixtures
 
 A, B = ServedModelBody("alpha"), ServedModelBody("beta")
-ONLY_A, ONLY_B, BOTH = ModelList((A,), True), ModelList((B,), True), ModelList((A, B))
+ONLY_A, ONLY_B = ModelList((A,), is_only=True), ModelList((B,), is_only=True)
+BOTH = ModelList((A, B))
 
 
 @pytest.fixture
