@@ -27,6 +27,9 @@ from sidecar.core.request.body.problem import Fields, UnreadableError
 VALUE_MAX_BYTES = 4096 + 2  # Limit for the JSON text of a wanted value: 4 KiB and two quotes.
 BATCH_MAX = 128
 ITEMS_MAX = 1024  # of a list that a name enters with `*`
+# Keys take far longer than other JSON, and a few hundred compressed bytes can hold 700,000 of them.
+KEYS_MAX = 512  # of an object that is searched, within one part of the body
+ITEM_KEYS_MAX = 64  # likewise, within a list that a name enters with `*`
 
 _OTHER_KEYS_MAX = 256
 _OTHER_KEY_MAX_CHARACTERS = 64
@@ -60,13 +63,14 @@ class _Level:
         prefix: The path of this object with a dot at its end, or nothing at the top level.
     """
 
-    __slots__ = ("_by_folded", "_inner", "_names", "_others", "_places", "_wanted")
+    __slots__ = ("_by_folded", "_inner", "_keys_max", "_names", "_others", "_places", "_wanted")
     opening = b"{"
 
     def __init__(self, names: Sequence[str], prefix: str = "") -> None:
         paths = [name.removeprefix(prefix).split(".") for name in names if name.startswith(prefix)]
         self._places = {name: place for place, name in enumerate(names)}
         self._wanted = frozenset(names)
+        self._keys_max = ITEM_KEYS_MAX if "*" in prefix else KEYS_MAX
         self._by_folded = {_folded(path[0]): prefix + path[0] for path in paths}
         self._names = {path[0]: prefix + path[0] for path in paths}  # by key
         # If two keys of the names resemble each other, no spelling is clear.
@@ -130,6 +134,8 @@ class _Level:
             found[name] = value = b"" + members[key]  # faster than bytes()
             if len(value) > VALUE_MAX_BYTES and name in self._wanted:
                 raise UnreadableError(f'the "{name}" of the body is longer than 4 KiB')
+        if len(members) > self._keys_max:
+            raise UnreadableError(f"an object of the body has more than {self._keys_max} keys")
         return found
 
     def _check_other(self, key: str, members: _Members) -> None:

@@ -181,6 +181,19 @@ def test_a_problem_is_raised_before_the_body_ends_and_at_each_later_call():
         scanner.end()
 
 
+@pytest.mark.parametrize(
+    ("fields", "around", "limit"), [(MODEL, b"%b", 512), (IN_LIST, b'{"tools":[%b]}', 64)]
+)
+def test_the_keys_of_an_object_that_is_searched_are_limited(fields, around, limit):
+    def with_keys(count):
+        return b"{%b}" % b",".join([b'"a":1'] * count)
+
+    assert fields.read(around % with_keys(limit)) == ((),)
+    assert fields.read(around % (b'{"a":%b}' % with_keys(50_000))) == ((),)
+    for count in (limit + 1, 50_000):
+        assert f"more than {limit} keys" in problem_of(fields, around % with_keys(count))
+
+
 def test_other_keys_are_remembered_only_up_to_a_limit():
     fields = JsonFields(["model"])
     tracemalloc.start()

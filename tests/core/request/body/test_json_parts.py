@@ -47,7 +47,7 @@ def scanned(body, size=PART_BYTES):
         (b'{"a":["', b"\\ud83d\\ude00a", b'",' + LATE, FOUND),
         (b'{"a":["', b"\\\\", b'",' + LATE, FOUND),
         (b'{"a":["', b'\\"model', b'",' + LATE, FOUND),
-        (b"{", b'"a":1,', LATE[3:], FOUND),
+        (b"{", b'"a":1,', LATE[3:], None),
         (b'{"model"', b" ", b':"m"}', FOUND),
         (b'{"model":"m"}', b" ", b"", FOUND),
     ],
