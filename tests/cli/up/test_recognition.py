@@ -2,9 +2,15 @@
 
 import asyncio
 import json
+import socket
+import threading
 
 import pytest
+import uvicorn
 from aiohttp import web
+from mcp.server import MCPServer
+from starlette.applications import Starlette
+from starlette.routing import Mount
 
 from sidecar.cli.up.recognition import recognise
 from sidecar.config.traffic import Address
@@ -67,3 +73,17 @@ def test_only_the_redirect_to_the_slash_on_the_same_server_is_followed(location,
         service.answers["/mcp"] = 307, {"location": location.replace("OTHER", str(other.address))}
         assert recognise(service.address) == policy
     assert not other.seen
+
+
+def test_a_mounted_server_of_the_mcp_sdk_is_recognised():
+    inner = MCPServer("example").streamable_http_app(streamable_http_path="/")
+    app = Starlette(routes=[Mount("/mcp", inner)], lifespan=inner.router.lifespan_context)
+    server = uvicorn.Server(uvicorn.Config(app, log_config=None, ws="none"))
+    with socket.create_server(("127.0.0.1", 0)) as listening:
+        address = Address(*listening.getsockname())
+        (thread := threading.Thread(target=server.run, args=[[listening]])).start()
+        try:
+            assert recognise(address) == "mcp"
+        finally:
+            server.should_exit = True
+            thread.join()
