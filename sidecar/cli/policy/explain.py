@@ -98,6 +98,8 @@ class Explanation:
         self.steps = trace.steps(context)
         self._variables = {name: part.value for name, part in trace.variables(context).items()}
         _check_agreement(self.steps, decision)
+        if (step := self._deciding_step) and step.permits and step.rule.runs:
+            self._names = found_names.FoundNames()  # the request runs none of them
 
     @property
     def _deciding_step(self) -> Step | None:

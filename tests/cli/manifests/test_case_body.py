@@ -122,3 +122,10 @@ def test_explain_follows_halts_and_expressions_about_tools(tmp_path, settings, s
     words = ["explain", str(file), "--routes", str(table_file(tmp_path)), "--path", "/v1/mcp"]
     done = CliRunner().invoke(policy, [*words, "--method=POST", *(f"--set={s}" for s in settings)])
     assert (done.exit_code, says in done.stdout) == (0, True), done.output
+
+
+def test_explain_does_not_ask_for_a_model_if_the_rule_runs_none(tmp_path):
+    file = policy_file(tmp_path, "p", [ALL[:-1] + ", runs: nothing}"], model=MODEL)
+    words = ["explain", str(file), "--routes", str(table_file(tmp_path)), "--path", "/v1/models"]
+    out = CliRunner().invoke(policy, [*words, "--set", "halts=model:big"]).stdout
+    assert ("the rule has runs: nothing, so" in out, "unknown" in out) == (True, False)

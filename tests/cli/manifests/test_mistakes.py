@@ -51,14 +51,14 @@ def check(tmp_path, text, problem, seen):
         ("enforcement: strict", True,
          "6:3: spec.enforcement: unknown key; known: failurePolicy, mode, match, "
          "matchConditions, variables, rules, validations, auditAnnotations, budgets, model, "
-         "parent, rollout, audit"),
+         "tools, parent, rollout, audit"),
         ("mode: observe\n  "
          "mode: enforce", False,
          "7:3: spec.mode: is set twice; first at f.yaml:6:3"),
         ("mode: !!str enforce", False, "6:9: anchors, aliases and tags are not read; write it out"),
         ("budgets: {}", True,
          "6:12: spec.budgets: must contain one of maxAge, maxAuditLag, minQuorum, models, "
-         "regions, tenants, or be omitted"),
+         "regions, tenants, tools, or be omitted"),
         ("budgets: {tenants: []}", True,
          "6:22: spec.budgets.tenants: must list at least one tenant"),
         ("budgets: {minQuorum: two}", True,

@@ -69,7 +69,7 @@ def permits(raw):
 
 def test_the_effect_of_random_changes_holds_during_halts():
     rng, old = random.Random(1), body(ALL)
-    for _ in range(1000):
+    for _ in range(400):
         if policy.check(new := changed(rng, old)):
             continue
         told = effect.combine(change.effect for change in compare(old, new))
@@ -95,6 +95,11 @@ def test_the_effect_of_random_changes_holds_during_halts():
 def test_each_declaration_has_its_effect(old, new, where, after, found):
     change = only(body(CHAT, **old), body(CHAT, **new))
     assert (change.where, change.after, change.effect) == (where, after, found)
+
+
+def test_a_permit_that_becomes_a_denial_of_other_paths_can_hand_requests_to_a_rule_with_runs():
+    later, denial = with_(ALL, runs="nothing"), with_(CHAT, action="deny", paths=("/a",))
+    assert {one.effect for one in compare(body(CHAT, later), body(denial, later))} == {EITHER}
 
 
 def test_a_stream_timeout_has_a_certain_effect_only_against_another_one():

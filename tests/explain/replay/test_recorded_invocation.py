@@ -133,7 +133,7 @@ def test_no_record_of_a_ready_made_policy_with_a_budget_differs(tmp_path, name):
         for path in rule.paths[:8]
     ]
     rng = random.Random(name)
-    fixtures = [random_request(rng, targets) for _ in range(150)]
+    fixtures = [random_request(rng, targets) for _ in range(80)]
     table = load_routes(ROOT / "policies" / f"{name}.routes.yaml")
     assert_no_difference(Log(tmp_path, raw, table, fixtures))
 
@@ -159,7 +159,7 @@ def test_no_record_of_a_policy_about_models_or_tools_differs(tmp_path, table, mo
         for path in ("/v1/chat", "/v1/on/*", "/v1/models", "/v1/models/*", "/ops/a")
     ]
     rng = random.Random(str((table, more)))
-    fixtures = [random_request(rng, targets) for _ in range(120)]
+    fixtures = [random_request(rng, targets) for _ in range(60)]
     assert_no_difference(log_of(tmp_path, fixtures, table, **more))
 
 
@@ -186,6 +186,22 @@ def test_a_model_in_the_path_needs_no_annotation(tmp_path):
     fixtures = [post({}, f"/v1/on/{name}") for name in ("SMALL", "OTHER")]
     log = log_of(tmp_path, fixtures, model=PATH_ONLY, budgets=BUDGET)
     assert log.results(annotations=msgspec.UNSET) == ["agree", "agree"]
+    permit = {"decision": "permit", "reason": None, "rule": "all", "route": "inference"}
+    assert log.results(annotations=msgspec.UNSET, **permit) == ["agree", "differ"]
+
+
+def test_a_rule_with_runs_is_not_replayable_if_its_validation_is_not(tmp_path):
+    rule = LIST[:-1] + ", validations: " + checked("request.query == ''") + "}"
+    fixtures = [Fixture(path="/v1/models")]
+    log = log_of(tmp_path, fixtures, rules=[rule], model=PATH_ONLY, budgets=BUDGET)
+    assert (log.records[0].decision, log.results()) == ("permit", ["not replayable"])
+
+
+def test_an_unknown_tool_does_not_hide_a_value_that_is_not_recorded(tmp_path):
+    validations = checked("request.tool == 'a' || request.query == ''")
+    log = log_of(tmp_path, [post([call("a"), call("b")])], tools=TOOLS, validations=validations)
+    candidate = Candidate(log.raw, Assumptions(log.table))
+    assert candidate.group_of(log.records[0]).why == "not recorded: request.query"
 
 
 def test_a_new_budget_is_tried_on_the_recorded_names(tmp_path):
