@@ -53,7 +53,8 @@ def response_to(url, call):
             client.request(*call.line.split(), headers=call.headers)
         else:
             headers = {"content-type": "application/json", **call.headers}
-            client.request(*call.line.split(), json.dumps(call.body), headers)
+            body = call.body if isinstance(call.body, bytes) else json.dumps(call.body)
+            client.request(*call.line.split(), body, headers)
         with client.getresponse() as response:
             yield response
 
@@ -72,7 +73,7 @@ def check_permitted(url, call):
 def check_denied(url, call, status, reason=None):
     with response_to(url, call) as response:
         body = response.read().decode()
-    seen = f"{call.line}: {response.status} {body[:1000]}"
+    seen = f"{call}: {response.status} {body[:1000]}"
     code = response.getheader("x-epochgate-reason")
     assert (response.status, response.getheader("x-epochgate-origin")) == (status, "gate"), seen
     assert code == (reason or code), seen

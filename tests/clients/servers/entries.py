@@ -18,7 +18,7 @@ def _server(name, run, *environments, is_large=False):
 ENTRIES = (
     _server("uvicorn", web_servers.uvicorn),
     _server("gunicorn", web_servers.gunicorn),
-    _server("mcp-server", web_servers.mcp),
+    _server("mcp-server", web_servers.mcp_with_halted_tools),
     _server("llama.cpp", language_servers.llama_cpp, GGUF, LLAMA_CPP, is_large=True),
     _server("ollama-server", language_servers.ollama, GGUF, installations.OLLAMA),
     _server(

@@ -4,9 +4,11 @@ import json
 import os
 import secrets
 import subprocess
+import sys
 from dataclasses import replace
 
 from tests.clients.environments import output_of, python_version
+from tests.clients.servers import halted_models
 from tests.clients.servers.calls import RESPONSE_S, Call, Calls, check_preflight
 from tests.clients.servers.server import (
     PROGRAMS,
@@ -54,6 +56,17 @@ def llama_server(folder, gguf, llama):
     )
 
 
+def _llama_router(folder, gguf, llama):
+    (models := folder / "models").mkdir()
+    for name in ("tiny", "other"):
+        output_of(gguf / "bin/python", PROGRAMS / "tiny_model.py", models / f"{name}.gguf")
+    return Server(
+        folder, llama / "bin/llama-server", "--models-dir", models, "--chat-template", "chatml",
+        "--host", "127.0.0.1", "--port", "{port}", "--offline", "--threads", "1",
+        "--ctx-size", "512", ready_path="/health",
+    )  # fmt: skip
+
+
 def llama_cpp(fleet, folder, gguf, llama):
     calls = Calls(
         permitted=(
@@ -69,7 +82,10 @@ def llama_cpp(fleet, folder, gguf, llama):
         health="/health",
     )
     [package] = llama.glob("conda-meta/llama.cpp-*.json")  # the program calls itself build 1
+    with _llama_router(folder, gguf, llama).running() as router:
+        halted_models.llama_cpp_router(router)
     with llama_server(folder, gguf, llama).running() as server:
+        halted_models.llama_cpp(server)
         url = fleet.serve("llama-cpp", server.port)
         server.use_client(url)
         check_preflight(url, "/v1/chat/completions")
@@ -77,7 +93,8 @@ def llama_cpp(fleet, folder, gguf, llama):
             fleet, server, calls, policy="llama-cpp", title="llama.cpp",
             version=f"b{json.loads(package.read_bytes())['version']}",
             note="It ran a tiny model with random weights in one slot, which was free again after "
-            "the cut. The client of OpenAI used it too, and it answered a CORS preflight.",
+            "the cut. The client of OpenAI used it too, and it answered a CORS preflight. "
+            f"{halted_models.NOTE} This was tried with one model and in router mode.",
         )  # fmt: skip
 
 
@@ -103,15 +120,22 @@ def ollama(fleet, folder, gguf, installation):
     def run_command(url, *arguments):
         done = subprocess.run(
             [program, *arguments], cwd=folder, env=server.variables | {"OLLAMA_HOST": url},
-            capture_output=True, text=True, check=False, timeout=RESPONSE_S,
+            stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+            timeout=RESPONSE_S,
         )  # fmt: skip
         return done.stdout + done.stderr
 
     output_of(gguf / "bin/python", PROGRAMS / "tiny_model.py", folder / "tiny.gguf")
     (folder / "Modelfile").write_text("FROM tiny.gguf\nPARAMETER num_thread 1\n")
+    output_of(gguf / "bin/python", PROGRAMS / "tiny_model.py", folder / "other.gguf", "other")
+    (folder / "Other").write_text(
+        "FROM other.gguf\nPARAMETER num_thread 1\nPARAMETER num_predict 2\n"
+    )
     server = Server(folder, program, "serve", OLLAMA_HOST="127.0.0.1:{port}", OLLAMA_NO_CLOUD="1")
     with server.running():
         assert "success" in run_command(server.url, "create", "tiny")
+        assert "success" in run_command(server.url, "create", "other", "--file", "Other")
+        halted_models.ollama(server, run_command)
         url = fleet.serve("ollama", server.port)
         assert "tiny" in run_command(url, "list")
         assert "llama" in run_command(url, "show", "tiny")
@@ -119,8 +143,9 @@ def ollama(fleet, folder, gguf, installation):
         return check_server(
             fleet, server, calls, policy="ollama", title="Ollama",
             version=json.loads(server.get("/api/version"))["version"],
-            note="It ran a tiny model with random weights. The commands `ollama list` and "
-            "`ollama show` worked through the gate, and `ollama cp` printed our message.",
+            note="It ran a tiny model with random weights. The commands `ollama run`, `list` and "
+            "`show` worked through the gate, and `ollama cp` printed our message. "
+            + halted_models.NOTE,
         )  # fmt: skip
 
 
@@ -160,18 +185,33 @@ def litellm(fleet, folder, environment, gguf, llama):
         stream=with_key(_endless_chat("tiny")),
         health="/health/liveliness",
     )
-    with llama_server(folder, gguf, llama).running() as behind:
+    with (
+        llama_server(folder, gguf, llama).running() as behind,
+        Server(folder, sys.executable, PROGRAMS / "provider.py", "{port}").running() as provider,
+    ):
         model = {"model": "openai/tiny", "api_base": f"{behind.url}/v1", "api_key": "unused"}
-        settings = {"model_list": [{"model_name": "tiny", "litellm_params": model}]}
+        models = [{"model_name": "tiny", "litellm_params": model}]
+        settings = {
+            "model_list": models + halted_models.litellm_models(provider),
+            "router_settings": {"num_retries": 0, "disable_cooldowns": True},
+        }
         (folder / "litellm.yaml").write_text(json.dumps(settings))
-        server = Server(
-            folder, environment / "bin/litellm", "--config", "litellm.yaml",
-            "--host", "127.0.0.1", "--port", "{port}", LITELLM_TELEMETRY_DISABLED="true",
-            LITELLM_MASTER_KEY=key, **LITELLM_OFFLINE,
-        )  # fmt: skip
-        with server.running():
+        without_key = {"LITELLM_DANGEROUSLY_PERMIT_WEAK_OR_UNSET_MASTER_KEY": "true"}
+        with _litellm_server(folder, environment, **without_key).running() as server:
+            halted_models.litellm(server, provider)
+        with _litellm_server(folder, environment, LITELLM_MASTER_KEY=key).running() as server:
+            halted_models.litellm(server, provider, key)
             return check_server(
                 fleet, server, calls, policy="litellm", title="LiteLLM",
                 version=python_version(environment / "bin/python", "litellm"),
-                note=f"It forwarded to llama.cpp. {check_description(fleet, server, 'litellm')}",
+                note=f"It forwarded to llama.cpp. {check_description(fleet, server, 'litellm')} "
+                f"{halted_models.NOTE} With a master key, `up` gets no list of models, so a halt "
+                "does not cover the name of the provider and the ID of a deployment.",
             )  # fmt: skip
+
+
+def _litellm_server(folder, environment, **variables):
+    return Server(
+        folder, environment / "bin/litellm", "--config", "litellm.yaml", "--host", "127.0.0.1",
+        "--port", "{port}", LITELLM_TELEMETRY_DISABLED="true", **LITELLM_OFFLINE, **variables,
+    )  # fmt: skip

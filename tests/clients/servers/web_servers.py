@@ -1,8 +1,10 @@
 """uvicorn, gunicorn and the server of the MCP SDK, from the development environment."""
 
 import sys
+from dataclasses import replace
 from importlib.metadata import version
 
+from tests.clients.servers import halted_tools
 from tests.clients.servers.calls import Call, Calls
 from tests.clients.servers.server import PROGRAMS, ScriptedServer, Server, check_server
 
@@ -74,3 +76,8 @@ def mcp(fleet, folder):
             fleet, server, MCP_CALLS, policy="mcp", title="server of the MCP SDK",
             version=version("mcp"),
         )  # fmt: skip
+
+
+def mcp_with_halted_tools(fleet, folder):
+    halted_tools.mcp(folder)
+    return replace(mcp(fleet, folder), note=halted_tools.NOTE)

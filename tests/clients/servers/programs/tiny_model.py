@@ -1,6 +1,6 @@
 """Write a language model with random weights, which writes letters without end.
 
-python tiny_model.py FILE
+python tiny_model.py FILE [TITLE]
 """
 
 import string
@@ -25,8 +25,10 @@ def embeddings():
     return weights
 
 
-def write(path):
+def write(path, title=None):
     model = gguf.GGUFWriter(path, "llama")
+    if title:  # gives the file another digest
+        model.add_name(title)
     model.add_context_length(CONTEXT)
     model.add_embedding_length(WIDTH)
     model.add_feed_forward_length(WIDTH)
@@ -49,4 +51,4 @@ def write(path):
 
 
 if __name__ == "__main__":
-    write(sys.argv[1])
+    write(*sys.argv[1:])
