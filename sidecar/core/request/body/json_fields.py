@@ -63,13 +63,12 @@ class _Level:
         prefix: The path of this object with a dot at its end, or nothing at the top level.
     """
 
-    __slots__ = ("_by_folded", "_inner", "_keys_max", "_names", "_others", "_places", "_wanted")
+    __slots__ = ("_by_folded", "_inner", "_keys_max", "_names", "_others", "_wanted")
     opening = b"{"
 
     def __init__(self, names: Sequence[str], prefix: str = "") -> None:
         paths = [name.removeprefix(prefix).split(".") for name in names if name.startswith(prefix)]
-        self._places = {name: place for place, name in enumerate(names)}
-        self._wanted = frozenset(names)
+        self._wanted = {name: place for place, name in enumerate(names)}
         self._keys_max = ITEM_KEYS_MAX if "*" in prefix else KEYS_MAX
         self._by_folded = {_folded(path[0]): prefix + path[0] for path in paths}
         self._names = {path[0]: prefix + path[0] for path in paths}  # by key
@@ -86,15 +85,14 @@ class _Level:
 
     def fields(self, text: bytes) -> Fields:
         """Return the wanted fields in an object and in the objects within it."""
-        found = self._select(_OBJECT.decode(text))
-        if self._inner:
-            for name in self._inner.keys() & found.keys():
-                value = found[name] if name in self._wanted else found.pop(name)
-                if _is_entered(name, value, self._inner[name].opening):
-                    found.update(self._inner[name].fields(value))
-        if len(found) > 1:
-            return tuple(sorted(found.items(), key=lambda field: self._places[field[0]]))
-        return tuple(found.items())
+        selected = self._select(_OBJECT.decode(text))
+        if len(selected) == 1 and selected[0][0] not in self._inner:
+            return selected  # the usual case
+        found = [field for field in selected if field[0] in self._wanted]
+        for name, value in selected:
+            if name in self._inner and _is_entered(name, value, self._inner[name].opening):
+                found += self._inner[name].fields(value)
+        return tuple(sorted(found, key=lambda field: self._wanted[field[0]]))
 
     def reduced(self, text: bytes, brackets: bytes) -> bytes:
         """Return a short object with the same wanted fields, which ends with the same brackets.
@@ -106,7 +104,7 @@ class _Level:
         members = _OBJECT.decode(text)
         last = self._names.get(next(reversed(members)).text) if members else None
         kept = []
-        for name, value in self._select(members).items():
+        for name, value in self._select(members):
             still_open = brackets[1:] if name == last else b""
             if name in self._wanted:
                 short = value
@@ -119,9 +117,9 @@ class _Level:
             kept.append(b'".":' + placeholder(brackets[1:]))  # no wanted key has a dot
         return b"{%b}" % b",".join(kept)
 
-    def _select(self, members: _Members) -> dict[str, bytes]:
+    def _select(self, members: _Members) -> Fields:
         """Return the members of an object that are wanted or lead to wanted ones, by name."""
-        found: dict[str, bytes] = {}
+        found: Fields = ()
         for key in members:
             if key.text in self._others:
                 continue
@@ -129,9 +127,10 @@ class _Level:
                 self._check_other(key.text, members)
                 continue
             name = self._names[key.text]
-            if name in found:
+            if found and name in dict(found):
                 raise _twice(name)
-            found[name] = value = b"" + members[key]  # faster than bytes()
+            value = b"" + members[key]  # faster than bytes()
+            found += ((name, value),)
             if len(value) > VALUE_MAX_BYTES and name in self._wanted:
                 raise UnreadableError(f'the "{name}" of the body is longer than 4 KiB')
         if len(members) > self._keys_max:
