@@ -2,9 +2,9 @@
 
     python -m benchmarks.body_reading [POLICY...]
 
-For large bodies, it prints the CPU time for each MiB, beside that of Python's `json.loads`. For a
-chat request of 1 KiB, it counts the instructions in the whole data plane (`request_path.py`) with
-ready-made policies, each with and without its field `model`. That needs `valgrind`.
+For large bodies, it prints the CPU time for each MiB with the first ready-made policy, beside that
+of Python's `json.loads`. For a chat request of 1 KiB, it counts the instructions in the whole data
+plane (`request_path.py`) for each policy, with and without its field `model`. That needs valgrind.
 """
 
 import base64
@@ -23,7 +23,7 @@ from sidecar.core.rules import policy
 from sidecar.proxy.request_body import TURN_BYTES
 
 ROOT = Path(__file__).parent.parent
-POLICIES = ("openai", "vllm", "litellm")
+POLICIES = ("litellm", "openai", "vllm")
 MIB = 1024 * 1024
 BODY_BYTES = 16 * MIB
 ROUNDS = 5
@@ -51,7 +51,9 @@ def large_bodies(size):
 
 def _chat(contents):
     messages = [{"role": "user", "content": content} for content in contents]
-    return json.dumps({"messages": messages, "model": "m"}, ensure_ascii=False).encode()
+    tools = [{"type": "function", "function": {"name": f"f{number}"}} for number in range(100)]
+    body = {"tools": tools, "messages": messages, "model": "m"}
+    return json.dumps(body, ensure_ascii=False).encode()
 
 
 def read_in_pieces(sources, body):

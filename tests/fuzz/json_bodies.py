@@ -13,7 +13,7 @@ from sidecar.core.request.body.json_fields import JsonFields
 from sidecar.core.request.body.problem import UnreadableError
 from tests.fuzz.exchanges import pieces_of
 
-NAMES = ("model", "kinds", "params.name", "params.task.id")
+NAMES = ("model", "kinds", "params.name", "params.task.id", "tools.*.model")
 FIELDS = JsonFields(NAMES, has_batches=True)
 VALUE_MAX_BYTES = 60  # small, so that short inputs reach the limit
 BATCH_MAX = 3
@@ -22,6 +22,7 @@ BODIES = (
     b'{"model": "small", "messages": [{"model": "x", "content": "a \\" , ]"}], "n": 1.5e3}',
     b'{"a": [[], {}], "mod\\u0065l": "b", "kinds": ["c", {"d": 1, "e": [2, 3]}]}',
     b'[{"params": {"a": [1, 2], "task": {"b": 0, "id": 7}, "name": "t"}}, {"params": [1, 2]}]',
+    b'{"tools": [{"a": [1, 2], "model": "x"}, 1, {}, {"model": [2, 3]}], "a": [4, 5]}',
     b'{"a": "' + '\\ud83d\\ude00ä\\\\😀\\", '.encode() * 8 + b'", "b": 0.' + b"1" * 90 + b"}",
 )
 WORDS = (
@@ -29,7 +30,7 @@ WORDS = (
     b"\\u006d", b"\\ud83d\\ude00", b" " * 70, b"1" * 70, *(one.encode() for one in "\u212a\u017f"),
 )  # fmt: skip
 
-_KEYS = ["model", "kinds", "params", "params", "name", "task", "id", "a", "a", "b", "role", "", "."]
+_KEYS = ["model", "kinds", "params", "params", "name", "task", "id", "tools", "a", "*", "", "."]
 _ODD_KEYS = [
     "mod\\u0065l", "n\\u0061me", "Model", "\\u004dODEL", "model\\u0000x", "\u212ainds", "models",
     "kind\\u017f", "k\u0131nds", "K\u0130NDS", "param\u017f", "NAME", "Id", "ta\u017f\u212a",
@@ -56,12 +57,14 @@ def drawn_body(rng):
     return body
 
 
-def _object(rng, depth):
+def _object(rng, depth, keys=_KEYS):
     members = []
-    for usual in rng.sample(_KEYS, rng.randrange(5)):
+    for usual in rng.sample(keys, rng.randrange(5)):
         key = usual if rng.random() < 0.9 else rng.choice(_ODD_KEYS + _KEYS)
         if depth and key in ("params", "task") and rng.random() < 0.8:
-            value = _object(rng, depth - 1)
+            value = _object(rng, depth - 1, ["name", "task", "id", "a", "model"])
+        elif depth > 1 and key == "tools" and rng.random() < 0.8:
+            value = f"[{','.join(rng.choice((_object, _value))(rng, 1) for _ in range(3))}]"
         else:
             value = _value(rng, depth - 1 if key not in NAMES else rng.randrange(2))
         first, second, third, last = rng.choices(_BLANKS, k=4)
@@ -132,11 +135,17 @@ def check_body(body):
     usual = json.loads(body, parse_int=str)
     for fields, item in zip(ours, usual if isinstance(usual, list) else [usual], strict=True):
         for name, raw in fields:
-            value = item
-            for key in name.split("."):
-                value = value[key]
-            assert value == json.loads(raw, parse_int=str)
+            assert _looked_up(item, name) == json.loads(raw, parse_int=str)
     return ours
+
+
+def _looked_up(value, name):
+    name, _, in_each = name.partition(".*.")
+    for key in name.split("."):
+        value = value[key]
+    if in_each:
+        return [item[in_each] for item in value if isinstance(item, dict) and in_each in item]
+    return value
 
 
 def _parsed(text):
@@ -164,6 +173,11 @@ def _at(value, name):
     for step in name.split("."):
         if isinstance(value, str):
             raise ValueError("a string as a parent")  # noqa: TRY004 (the body is wrong, not a type)
+        if step == "*":
+            items = value if isinstance(value, list) else []
+            key = name.partition(".*.")[2]
+            found = [one for item in items if isinstance(item, tuple) for one in _at(item, key)]
+            return [found] if found else []
         pairs = value if isinstance(value, tuple) else ()
         alike = [pair for pair in pairs if re.match(rf"(?i){step}(\0|\Z)", pair[0])]
         if not alike:

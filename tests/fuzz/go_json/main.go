@@ -11,8 +11,11 @@ import (
 )
 
 type request struct {
-	Model  json.RawMessage `json:"model"`
-	Kinds  json.RawMessage `json:"kinds"`
+	Model json.RawMessage `json:"model"`
+	Kinds json.RawMessage `json:"kinds"`
+	Tools []struct {
+		Model json.RawMessage `json:"model"`
+	} `json:"tools"`
 	Params struct {
 		Name json.RawMessage `json:"name"`
 		Task struct {
@@ -35,8 +38,18 @@ func fields(body []byte, decode func([]byte, any) error) []map[string][]byte {
 	}
 	var found []map[string][]byte
 	for _, one := range requests {
+		var models [][]byte
+		for _, tool := range one.Tools {
+			if tool.Model != nil {
+				models = append(models, tool.Model)
+			}
+		}
+		var list []byte
+		if models != nil {
+			list = []byte("[" + string(bytes.Join(models, []byte(","))) + "]")
+		}
 		found = append(found, map[string][]byte{
-			"model": one.Model, "kinds": one.Kinds,
+			"model": one.Model, "kinds": one.Kinds, "tools.*.model": list,
 			"params.name": one.Params.Name, "params.task.id": one.Params.Task.ID,
 		})
 	}

@@ -172,7 +172,7 @@ class _Items:
         return tuple((name, b"[%b]" % values) for name, values in found.items())
 
     def reduced(self, text: bytes, brackets: bytes) -> bytes:
-        """Return a short list with as many items and the same wanted fields."""
+        """Return a short list with the same wanted fields and, until it ends, as many items."""
         items, kept = self._items(text), []
         for number, item in enumerate(items, 1):
             still_open = brackets[1:] if number == len(items) else b""
@@ -180,6 +180,8 @@ class _Items:
             kept.append(
                 self._each.reduced(item, still_open) if is_object else placeholder(still_open)
             )
+        if not brackets:  # otherwise, each later part would pay for all items again
+            kept = [item for item in kept if item.startswith(b"{") and self._each.fields(item)]
         short = b"[%b]" % b",".join(kept)
         self.fields(short)  # limits what is kept
         return short

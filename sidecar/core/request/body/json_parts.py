@@ -143,7 +143,7 @@ class JsonParts:
         if tail <= head:
             return content
         head, tail = _character_start(content, head), _character_start(content, tail)
-        for end in (tail, head):
+        for end in (tail, head):  # this also shows that both ends lie between characters
             string = b'"%b"' % content[:end]
             _ANY.decode(string)
             string.decode()

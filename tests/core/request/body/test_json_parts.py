@@ -97,3 +97,13 @@ def test_most_parts_of_usual_bodies_end_where_they_are_guessed_to(monkeypatch):
 @pytest.mark.parametrize("rest", [b",1]}", b"]},1", b"]}{},1"])
 def test_a_part_does_not_end_at_a_comma_that_follows_no_item(rest):
     assert scanned((b'{"a":[' + rest).ljust(PART_BYTES)) is None
+
+
+def test_later_parts_do_not_read_the_items_of_a_list_again(monkeypatch):
+    sizes, text = [], json_parts.JsonParts.text
+    monkeypatch.setattr(
+        json_parts.JsonParts, "text", lambda parts: sizes.append(len(parts._start)) or text(parts)
+    )
+    body = b'{"tools":[%b{"model":1}],"a":[%b1]}' % (b"{}," * 1000, b"1," * PART_BYTES)
+    assert JsonFields(["tools.*.model"]).read(body) == ((("tools.*.model", b"[1]"),),)
+    assert sizes[0] < 100
