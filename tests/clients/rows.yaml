@@ -190,7 +190,8 @@ mcp-server:
   denied: 403 for `GET /sse`, 503 during the halt
   cut: last event has our message
   recovered: true
-  note: ''
+  note: Mounted at `/mcp/` behind `epochgate up`, a halt and `budgets.tools` stopped one tool in each
+    revision and in batches, and no other tool. The client of the SDK showed our message.
 llama.cpp:
   title: llama.cpp
   version: b9222
@@ -200,7 +201,9 @@ llama.cpp:
   cut: last event has our message
   recovered: true
   note: It ran a tiny model with random weights in one slot, which was free again after the cut. The
-    client of OpenAI used it too, and it answered a CORS preflight.
+    client of OpenAI used it too, and it answered a CORS preflight. Behind `epochgate up`, a halt and
+    `budgets.models` stopped a model under each name and by each detour that was tried, and no other
+    model. This was tried with one model and in router mode.
 ollama-server:
   title: Ollama
   version: 0.24.0
@@ -210,8 +213,9 @@ ollama-server:
   denied: 403 for `DELETE /api/delete`, 503 during the halt
   cut: last line has our message
   recovered: true
-  note: It ran a tiny model with random weights. The commands `ollama list` and `ollama show` worked
-    through the gate, and `ollama cp` printed our message.
+  note: It ran a tiny model with random weights. The commands `ollama run`, `list` and `show` worked
+    through the gate, and `ollama cp` printed our message. Behind `epochgate up`, a halt and `budgets.models`
+    stopped a model under each name and by each detour that was tried, and no other model.
 transformers:
   title: '`transformers serve`'
   version: 5.27.1
@@ -231,7 +235,9 @@ litellm:
   cut: last event has our message
   recovered: true
   note: It forwarded to llama.cpp. Each operation of its OpenAPI description is permitted or named as
-    left out.
+    left out. Behind `epochgate up`, a halt and `budgets.models` stopped a model under each name and
+    by each detour that was tried, and no other model. With a master key, `up` gets no list of models,
+    so a halt does not cover the name of the provider and the ID of a deployment.
 mlserver:
   title: MLServer
   version: 1.7.1
