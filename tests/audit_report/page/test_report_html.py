@@ -139,3 +139,11 @@ def test_in_a_browser_hostile_text_runs_nothing_and_fits_a_phone_and_paper(tmp_p
                 page.emulate_media(media=media)
                 page.set_viewport_size({"width": width, "height": 800})
                 assert sideways_overflow(page) == [], (media, width)
+
+
+def test_the_page_names_served_models_and_tools():
+    report = samples.eventful()
+    row = replace(report.decisions.models[0], served_model="big", requested_tool="wipe")
+    text = text_of(str(render(replace(report, decisions=replace(report.decisions, models=(row,))))))
+    for words_on_page in ("served as big", "tool wipe", "routes served “big”", "tools: “wipe”"):
+        assert words_on_page in text

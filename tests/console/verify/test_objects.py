@@ -268,9 +268,10 @@ def test_the_set_of_orders_has_the_digest_that_a_sidecar_calculates(verifier):
     orders = [builders.make_order(TRUST, number=number) for number in (1, 2, 2)]
     orders.append(builders.make_order(TRUST, clears=orders[0].body.halt_id))
     orders.append(builders.make_order(TRUST, number=3, scope=drill))
+    orders.append(builders.make_order(TRUST, number=4, scope=halt.Scope(kind="tool", value="wipe")))
     call = f"await orderSet(await Promise.all(a.map((raw) => openOrder(raw, trust, {NOW}))))"
     found, expected = outcome(verifier, call, *(o.raw for o in orders)), halt.NO_HALTS.union(orders)
-    assert (found["seq"], found["sha256"]) == (4, expected.sha256)
+    assert (found["seq"], found["sha256"]) == (5, expected.sha256)
     expected = expected.union([compacted(expected, TRUST)])
     found = outcome(verifier, call, *(order.raw for order in expected.orders))
     assert (found["seq"], found["sha256"]) == (expected.seq, expected.sha256)
