@@ -199,7 +199,8 @@ class DownstreamConnection(LingeringClose):
             self._start_idle(now)
             if self.buffer:
                 self._process_pipeline(None)
-            if self.buffer or not self._reading:
+                self._set_reading()
+            elif not self._reading:
                 self._set_reading()
         else:
             self._close_gracefully(now)

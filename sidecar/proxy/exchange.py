@@ -60,8 +60,9 @@ class Exchange(RecordedExchange):
 
     @property
     def has_buffered_body(self) -> bool:
-        """Whether buffered bytes of the request body can be sent to the upstream now."""
-        return self._request_body.paused and self.sent and self._request_body.has_buffered_body
+        """Whether buffered bytes of the request body can be searched or sent now."""
+        body = self._request_body
+        return body.has_backlog or (body.paused and self.sent and body.has_buffered_body)
 
     # The request.
 
@@ -74,7 +75,7 @@ class Exchange(RecordedExchange):
             if context.timeouts.total_ms:
                 self._total_deadline = now.boot + context.timeouts.total_ms * NS_PER_MS
         if (
-            not self._request_body.done
+            (not self._request_body.done or self._request_body.has_backlog)
             and self._request.head.invocation is None
             and not self._read_invocation(now)
         ):

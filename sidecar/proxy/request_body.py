@@ -4,7 +4,8 @@
 * If the policy reads a model or a tool from the body, the body is buffered until it is complete or
   turns out to be unreadable (`request_body_files.py`). Then the same bytes are sent: the first of
   them together with the request head, the rest as fast as the upstream reads. A small body that has
-  arrived with its head is read in the client's buffer.
+  arrived with its head is read in the client's buffer. A compressed body is searched piece by
+  piece in several turns of the event loop, because a few bytes of it can hold megabytes.
 * The timeout for the body restarts after each `limits.progress` bytes, not after each byte, so a
   client can't keep an exchange open by sending very slowly.
 
@@ -38,6 +39,7 @@ class RequestBody:
         preread_limit: While the body is read before the decision: how many bytes may be buffered in
             memory. Otherwise 0.
         done: Whether the whole body was taken from the client's buffer.
+        has_backlog: Whether compressed bytes are left to be searched in the next turn.
         paused: Whether the client has to wait, because a file is written or buffered bytes have to
             be sent first. `resume_body` of the connection is called afterwards.
     """
@@ -52,6 +54,7 @@ class RequestBody:
         "_reader",
         "_request",
         "done",
+        "has_backlog",
         "paused",
         "preread_limit",
     )  # fmt: skip
@@ -65,7 +68,7 @@ class RequestBody:
         self._reader: BodyReader | None = None
         self._first = self._last = b""  # the edges of the payload, which hold a JSON-RPC ID
         self.preread_limit = 0
-        self.paused = False
+        self.paused = self.has_backlog = False
         self.done = not (request.length or request.chunked)
 
     def read(self, connection: Connection) -> bytes:
@@ -112,7 +115,9 @@ class RequestBody:
         if buffered is None or reader is None:
             length, max_bytes = request.length or 0, sources.max_bytes
             if 0 < length <= len(connection.buffer) and length <= min(max_bytes, TURN_BYTES):
-                return sources.read(request.head, connection.buffer[:length])
+                found = sources.read_uncompressed(request.head, connection.buffer[:length])
+                if found is not None:
+                    return found
             self._reader = reader = sources.reader(request.head)
             no_space = NoSpace.MEMORY if files is None else files.space_problem(length - max_bytes)
             if reader.problem or (length > max_bytes and no_space is not None):
@@ -121,18 +126,25 @@ class RequestBody:
                 max_bytes, files, lambda: self._on_file_io(connection)
             )
             self.preread_limit = max_bytes
-        self.paused = buffered.is_full
-        if self.paused:
-            return None
-        payload = self._decode(connection, TURN_BYTES)
-        buffered.add(payload)
-        reader.feed(payload)
-        if self.done or reader.problem or buffered.problem:
+        self._read_turn(connection, buffered, reader)
+        if (self.done and not self.has_backlog) or reader.problem or buffered.problem:
             return self._end_preread(reader, buffered.problem)
-        if request.expects:
+        if request.expects and not self.done:
             request.expects = False
             connection.write(serializer.CONTINUE)
         return None
+
+    def _read_turn(self, connection: Connection, buffered: WaitingBody, reader: BodyReader) -> None:
+        """Do as much of the reading as one turn of the event loop may take."""
+        if self.has_backlog:
+            self.has_backlog = reader.feed_turn(b"")
+            if self.has_backlog or self.done:
+                return
+        self.paused = buffered.is_full
+        if not self.paused:
+            payload = self._decode(connection, TURN_BYTES)
+            buffered.add(payload)
+            self.has_backlog = reader.feed_turn(payload)
 
     def discard(self, connection: Connection) -> bool:
         """Discard what has arrived, and return whether the body was complete.
@@ -186,6 +198,7 @@ class RequestBody:
 
     def _end_preread(self, reader: BodyReader, no_space: NoSpace | None) -> Invocation:
         self.preread_limit = 0
+        self.paused = self.has_backlog = False
         self._reader = None
         return reader.end("" if no_space is None else no_space.value)
 
@@ -202,7 +215,7 @@ class RequestBody:
         if self._buffered is not None:
             self._buffered.close()
         self._buffered = self._reader = None
-        self.paused = False
+        self.paused = self.has_backlog = False
 
     def _decode(self, connection: Connection, max_bytes: int = 0) -> bytes:
         received = connection.buffer

@@ -19,6 +19,9 @@ import pytest
 
 from sidecar.core import canonical
 from sidecar.core.decision.partial_halts import PartialHalts
+from sidecar.core.request.body import decompression
+from sidecar.core.request.body.decompression import PIECE_MAX_BYTES
+from sidecar.core.request.body.json_fields import JsonScanner
 from sidecar.core.request.source_body import ModelBody, SourceBody
 from sidecar.core.rules import policy
 from tests.core.request.body.test_decompression import COMPRESS, MIB, streamed
@@ -143,6 +146,68 @@ async def test_a_compressed_body_is_read_and_forwarded_as_it_came(tmp_path, codi
             assert (await world.ask(coded(coding, other))).reason == reason
         assert models(world) == [b"good", b"halted"] * 2
         assert len(world.service.received) == 2
+
+
+def repetitive(coding, model=b"good"):
+    """Return a few kilobytes that hold more than 30 pieces, with the model in the last one."""
+    return COMPRESS[coding](b'{"input": "%b", "model": "%b"}' % (b"a" * 2 * MIB, model))
+
+
+@pytest.mark.parametrize("coding", COMPRESS)
+async def test_each_turn_of_the_event_loop_searches_little_of_a_compressed_body(
+    tmp_path, coding, monkeypatch
+):
+    turns, feed = [0], JsonScanner.feed
+
+    def counted(scanner, data):
+        if not turns[-1]:
+            asyncio.get_running_loop().call_soon(turns.append, 0)
+        turns[-1] += len(data)
+        feed(scanner, data)
+
+    monkeypatch.setattr(JsonScanner, "feed", counted)
+    async with limited(tmp_path) as world:
+        assert (await world.ask(coded(coding, repetitive(coding)))).status == 200
+    assert sum(turns) > 2 * MIB
+    assert max(turns) <= 2 * PIECE_MAX_BYTES
+
+
+@pytest.mark.parametrize("coding", COMPRESS)
+async def test_compressed_bodies_can_be_pipelined_and_sent_in_chunks(tmp_path, coding):
+    good, halted = repetitive(coding), repetitive(coding, b"halted")
+    headers = f"{JSON}Content-Encoding: {coding.decode()}\r\n"
+    in_chunks = chunked(good[:70], good[70:], headers=headers) + b"0\r\n\r\n"
+    async with limited(tmp_path) as world:
+        client = await world.connect()
+        for requests in ([in_chunks, coded(coding, halted)], [coded(coding, good)] * 2):
+            client.send(b"".join(requests))
+            await client.response()
+            await client.response()
+        assert models(world) == [b"good", b"halted", b"good", b"good"]
+        assert [seen.body for seen in world.service.received] == [good] * 3
+
+
+@pytest.mark.parametrize(("event", "reason"), [("closed", "EG801"), ("cut short", "EG001")])
+async def test_a_request_can_end_while_its_body_is_decompressed(
+    tmp_path, event, reason, monkeypatch
+):
+    raw, feed = coded(b"zstd", repetitive(b"zstd")), JsonScanner.feed
+
+    def close_soon(scanner, data):
+        asyncio.get_running_loop().call_soon(world.hold)
+        feed(scanner, data)
+
+    async with limited(tmp_path) as world:
+        client = await world.connect()
+        if event == "closed":
+            monkeypatch.setattr(JsonScanner, "feed", close_soon)
+            client.send(raw)
+        else:
+            client.send(raw[:-1])
+            client.writer.write_eof()
+        assert (await client.response()).reason == reason
+        assert world.service.total_bytes == 0
+        assert decompression._Zstd._all_held_bytes == 0
 
 
 async def test_a_form_in_the_comment_of_a_gzip_header_does_not_pass_a_halt(tmp_path):

@@ -15,13 +15,14 @@ Rules:
 """
 
 import re
+from collections.abc import Iterator  # noqa: TC003 (loaded anyway)
 from dataclasses import replace
 from typing import Protocol
 
 from msgspec import UNSET
 
 from sidecar.core.request import field_values
-from sidecar.core.request.body.decompression import Decompressor
+from sidecar.core.request.body.decompression import PIECE_MAX_BYTES, Decompressor
 from sidecar.core.request.body.form_fields import FormScanner
 from sidecar.core.request.body.json_fields import JsonFields
 from sidecar.core.request.body.problem import Fields, UnreadableError
@@ -115,14 +116,22 @@ class Sources:
 
     def read(self, head: RequestHead, body: bytes) -> Invocation:
         """Return what a request with this complete body will run."""
+        return self.read_uncompressed(head, body) or self._read_with_reader(head, body)
+
+    def read_uncompressed(self, head: RequestHead, body: bytes) -> Invocation | None:
+        """Like `read`, but return None for a compressed body, because it can take much longer."""
         if self._json is None or _content_lines(head.headers) != _PLAIN_JSON:
-            reader = self.reader(head)
-            reader.feed(body)
-            return reader.end()
+            is_compressed = has_header(head.headers, b"content-encoding")
+            return None if is_compressed else self._read_with_reader(head, body)
         try:
             return self.combine(head, self._json.read(body), is_form=False)
         except UnreadableError as error:
             return self.unknown(str(error))
+
+    def _read_with_reader(self, head: RequestHead, body: bytes) -> Invocation:
+        reader = self.reader(head)
+        reader.feed(body)
+        return reader.end()
 
     def reader(self, head: RequestHead) -> "BodyReader":
         """Return a reader for a body that arrives in pieces."""
@@ -277,13 +286,16 @@ class BodyReader:
         is_refused: Whether the headers alone make the body unreadable.
     """
 
-    __slots__ = ("_decompressor", "_head", "_scanner", "_sources", "is_refused", "problem")
+    __slots__ = (
+        "_backlog", "_decompressor", "_head", "_scanner", "_sources", "is_refused", "problem",
+    )  # fmt: skip
 
     def __init__(self, sources: Sources, head: RequestHead) -> None:
         self._sources = sources
         self._head = head
         self._scanner: _Scanner | None = None
         self._decompressor: Decompressor | None = None
+        self._backlog: Iterator[bytes] | None = None  # what has not been decompressed yet
         self.problem = ""
         self.is_refused = False
 
@@ -293,18 +305,38 @@ class BodyReader:
 
     def feed(self, data: bytes) -> None:
         """Process the next piece of the body."""
+        is_left = self.feed_turn(data)
+        while is_left:
+            is_left = self.feed_turn(b"")
+
+    def feed_turn(self, data: bytes) -> bool:
+        """Like `feed`, but stop after one piece of decompressed data. Return whether work is left.
+
+        If so, the caller must call this again without data, and can do other work in between.
+        """
         if self._scanner is None:
-            return
+            return False
         try:
-            for piece in (data,) if self._decompressor is None else self._decompressor.feed(data):
+            if self._decompressor is None:
+                self._scanner.feed(data)
+                return False
+            assert self._backlog is None or not data
+            self._backlog = self._backlog or self._decompressor.feed(data)
+            for piece in self._backlog:
                 self._scanner.feed(piece)
+                if len(piece) == PIECE_MAX_BYTES:  # only the last one is shorter
+                    return True
         except UnreadableError as error:
             self._scanner, self._decompressor, self.problem = None, None, str(error)
+        self._backlog = None
+        return False
 
     def end(self, problem: str = "") -> Invocation:
         """Return the result, after the end of the body or after a problem of the caller."""
         if problem := self.problem or problem:
+            self._backlog = self._decompressor = None  # frees the window of zstd
             return self._sources.unknown(problem)
+        assert self._backlog is None
         try:
             if self._decompressor is not None:
                 self._decompressor.end()

@@ -120,7 +120,6 @@ class _Zstd:
         self._decoder = zstd.ZstdDecompressor(options=dict(limit.items()))
         self._error = zstd.ZstdError
         self._start = b""
-        self._total = 0
 
     def __del__(self) -> None:
         # Nobody tells a reader that its client has gone away.
@@ -139,13 +138,11 @@ class _Zstd:
                     "the body is not valid zstd, or needs a dictionary or a window of more than "
                     f"{(1 << WINDOW_MAX_LOG) // _MIB} MiB"
                 ) from None
-            self._total += len(piece)
+            if not self._decoder.eof:
+                self._hold(len(piece))
             yield piece
             data = b""
-            if self._decoder.eof:
-                return
-            if self._decoder.needs_input:
-                self._hold_window()
+            if self._decoder.eof or self._decoder.needs_input:
                 return
 
     def has_ended(self) -> bool:
@@ -153,9 +150,9 @@ class _Zstd:
             raise UnreadableError(_TRAILING)
         return self._decoder.eof
 
-    def _hold_window(self) -> None:
-        """Count the memory that stays in use until more of the body arrives."""
-        more = min(self._total, 1 << WINDOW_MAX_LOG) - self._held_bytes
+    def _hold(self, size: int) -> None:
+        """Count the memory that stays in use until the body has ended."""
+        more = min(size, (1 << WINDOW_MAX_LOG) - self._held_bytes)
         if _Zstd._all_held_bytes + more > WINDOWS_MAX_BYTES:
             raise UnreadableError("too many large zstd bodies are arriving at the same time")
         _Zstd._all_held_bytes += more

@@ -139,7 +139,7 @@ def test_clients_that_stall_share_one_limit_for_their_windows():
     waiting = [stalled() for _ in range(16)]
     with pytest.raises(UnreadableError, match="too many large zstd bodies"):
         stalled()
-    assert len(read(b"zstd", body)) == 4 * MIB  # it arrives in one piece, so it holds nothing
+    assert read(b"zstd", zstd.compress(TEXT)) == TEXT  # it is only one piece, so it holds nothing
     waiting.pop()
     stalled()
 
