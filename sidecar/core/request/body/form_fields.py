@@ -114,10 +114,10 @@ class FormScanner:
                     f"a part of the form has more than {HEADERS_MAX_BYTES} bytes of headers"
                 )
             return at
-        block = text[at:end]
-        if self._delimiter in block:
+        section = text[at:end]
+        if self._delimiter in section:
             raise UnreadableError(_STRAY_BOUNDARY)
-        self._begin_part(_read_headers(block))
+        self._begin_part(_read_headers(section))
         self._step = FormScanner._content
         return end + 4
 
@@ -217,9 +217,9 @@ def _are_utf8(*charsets: bytes | None) -> bool:
     return all(charset is None or charset.lower() == b"utf-8" for charset in charsets)
 
 
-def _read_headers(block: bytes) -> dict[bytes, bytes]:
+def _read_headers(section: bytes) -> dict[bytes, bytes]:
     """Return the headers of a part, with their names in lower case."""
-    lines = block.split(b"\r\n", HEADERS_MAX)
+    lines = section.split(b"\r\n", HEADERS_MAX)
     if len(lines) > HEADERS_MAX:
         raise UnreadableError(f"a part of the form has more than {HEADERS_MAX} headers")
     headers = {}
@@ -228,7 +228,7 @@ def _read_headers(block: bytes) -> dict[bytes, bytes]:
         if header is None:
             raise UnreadableError(_BAD_HEADERS)
         headers[header[1].lower()] = header[2]
-    lower = block.lower()
+    lower = section.lower()
     if (
         len(headers) < len(lines)
         or lower.count(b"content-disposition:") > 1
