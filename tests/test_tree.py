@@ -59,6 +59,7 @@ BANNED_MODULES = {"utils", "util", "helpers", "helper", "common", "manager", "ba
 TESTED_ELSEWHERE = {
     "sidecar/cli/conformance/commands.py": "tests/conformance/test_against.py, as a command",
     "sidecar/cli/demo/commands.py": "tests/cli/demo/test_claims.py, as a command",
+    "sidecar/cli/scaffold/models": "tests/cli/scaffold/test_models.py, through the reader",
     "sidecar/cli/demo/control_process.py": "tests/console/demo, as a command",
     "sidecar/cli/demo/supervisor.py": "tests/console/demo, as a command",
     "sidecar/cli/demo/controls": "tests/console/demo, through the page",

@@ -42,8 +42,8 @@ def with_models(routes: str, listed: ModelList) -> str:
         else:  # the ready-made tables have `upstream` last
             end = members["upstream"].end_mark.index
             lines = [routes[start.index : end]]
-        block = f"\n{' ' * start.column}".join([*lines, *_lines(listed)])
-        routes = routes[: start.index] + block + routes[end:]
+        text = f"\n{' ' * start.column}".join([*lines, *_lines(listed)])
+        routes = routes[: start.index] + text + routes[end:]
     return routes
 
 
