@@ -79,6 +79,12 @@ def _model_names(
     return names
 
 
+@lru_cache(maxsize=128)
+def names_alone(names: Names) -> PolicyFields:
+    """Return `policy_fields` for a request that has only names. Requests share the result."""
+    return policy_fields(None, None, names)
+
+
 def policy_fields(
     verdict: PolicyVerdict | None, head: RequestHead | None, names: Names = ()
 ) -> PolicyFields:

@@ -29,6 +29,7 @@ from sidecar.audit.write.annotations import (
     NO_POLICY_FIELDS,
     PolicyFields,
     invocation_names,
+    names_alone,
     policy_fields,
     with_problem,
 )
@@ -203,8 +204,9 @@ class Recorder:
         names = invocation_names(
             decision, head, records_model=self._records_model, reads_path=self._recording.paths
         )
-        is_plain = verdict is None and not names and not head.annotations
-        return NO_POLICY_FIELDS if is_plain else policy_fields(verdict, head, names)
+        if verdict is None and not head.annotations:
+            return names_alone(names) if names else NO_POLICY_FIELDS
+        return policy_fields(verdict, head, names)
 
     def _handle_unwritten(self, decision_id: str, line: bytes, *, denied: bool) -> None:
         """Close the gate. A permit without a record is not valid; a denial waits for room."""

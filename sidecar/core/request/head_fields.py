@@ -5,6 +5,7 @@ As for bodies, a value counts only if every server would read the same one.
 
 import re
 from collections.abc import Sequence
+from functools import lru_cache
 
 from msgspec import UNSET
 
@@ -16,6 +17,7 @@ Found = tuple[tuple[SourceBody, bytes], ...]
 
 _NAME = "{model}"
 _PARAMETERS_MAX = 128
+_CACHED_PATHS_MAX = 32
 _PARAMETERS = re.compile(rb"[&;]")  # some servers split a query at semicolons, too
 _ESCAPE = re.compile(rb"%([0-9A-Fa-f]{2})")
 _UNUSUAL_PATH = re.compile(rb"[%;\\]|//|/\.\.?(?:/|\Z)")  # servers decode or normalise these
@@ -24,10 +26,11 @@ _UNUSUAL_PATH = re.compile(rb"[%;\\]|//|/\.\.?(?:/|\Z)")  # servers decode or no
 class HeadFields:
     """The sources of a policy that are not in the body."""
 
-    __slots__ = ("_headers", "_parameters", "_paths", "_prefixes", "is_used")
+    __slots__ = ("_headers", "_in_path", "_parameters", "_paths", "_prefixes", "is_used")
 
     def __init__(self, sources: Sequence[SourceBody]) -> None:
         self._paths = [(one, _path_pattern(one.path)) for one in sources if one.path is not UNSET]
+        self._in_path = lru_cache(_CACHED_PATHS_MAX)(self._read_path)
         self._prefixes = tuple(
             one.path.partition(_NAME)[0].lower().encode()
             for one in sources
@@ -45,7 +48,7 @@ class HeadFields:
         Raises:
             UnreadableError: servers could read one of them differently.
         """
-        found: Found = self._read_path(head.path) if self._paths else ()
+        found: Found = self._in_path(head.path) if self._paths else ()
         if self._parameters and len(head.target) > len(head.path):
             found += self._read_query(head.target[len(head.path) + 1 :])
         for source, name in self._headers:

@@ -54,7 +54,13 @@ NOT_LISTED = (
 )
 NO_TOOLS = "the policy does not say where a request names its tool"
 
-_PLAIN_JSON = [(b"content-type", b"application/json")]
+_CONTENT_NAMES = frozenset(
+    (b"content-type", b"content_type", b"content-encoding", b"content_encoding")
+)
+_PLAIN_JSON = [
+    [(b"content-type", b"application/json" + charset)]
+    for charset in (b"", b"; charset=utf-8", b"; charset=UTF-8")
+]
 _FIRST_FORM = (SourceBody(body="model"),)
 _CACHE_MAX = 256  # results; a service has few models and tools
 _CACHED_BYTES_MAX = 512  # of the values from which a cached result was made
@@ -120,7 +126,7 @@ class Sources:
 
     def read_uncompressed(self, head: RequestHead, body: bytes) -> Invocation | None:
         """Like `read`, but return None for a compressed body, because it can take much longer."""
-        if self._json is None or _content_lines(head.headers) != _PLAIN_JSON:
+        if self._json is None or _content_lines(head.headers) not in _PLAIN_JSON:
             is_compressed = has_header(head.headers, b"content-encoding")
             return None if is_compressed else self._read_with_reader(head, body)
         try:
@@ -356,7 +362,7 @@ def no_place(header: bytes | None) -> str:
 
 
 def _content_lines(headers: tuple[Header, ...]) -> list[Header]:
-    return [line for line in headers if line[0].startswith(b"content")]
+    return [line for line in headers if line[0] in _CONTENT_NAMES]
 
 
 def _is_utf8(content_type: bytes) -> bool:
