@@ -6,6 +6,7 @@ import pytest
 from click.shell_completion import ShellComplete
 
 from sidecar.cli.main import epochgate
+from sidecar.cli.policy import cases
 from sidecar.cli.scaffold.policies import READY_MADE
 from tests.paths import ROOT
 from tests.policies.test_policies import FOLDER, load
@@ -44,3 +45,23 @@ def test_the_shell_completes_the_name_of_a_policy(command, typed, offered):
     shell = ShellComplete(epochgate, {}, "epochgate", "_EPOCHGATE_COMPLETE")
     items = shell.get_completions([command, "--policy"], typed)
     assert [(item.type, item.value) for item in items] == offered
+
+
+def test_the_rule_and_the_route_for_the_sign_in_of_mcp_permit_it_during_a_halt(tmp_path):
+    rule, route = re.findall(r"^```yaml\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL)
+    for name, key, added in (("mcp", "  rules:\n", rule), ("mcp.routes", "  routes:\n", route)):
+        text = (FOLDER / f"{name}.yaml").read_text()
+        (tmp_path / f"{name}.yaml").write_text(text.replace(key, key + added))
+    (tmp_path / "cases.yaml").write_text("""
+apiVersion: epochgate.io/v1alpha1
+kind: GatePolicyTest
+metadata: {name: sign-in}
+spec:
+  policies: [mcp.yaml]
+  routes: mcp.routes.yaml
+  cases:
+    - name: token
+      given: {request: {method: POST, path: /token, body: code=1}, halts: ["tool:wipe"]}
+      expect: {decision: permit, rule: permit-sign-in}
+""")
+    assert [result.passed for result in cases.run(load(tmp_path / "cases.yaml"))] == [True]
