@@ -1,4 +1,4 @@
-"""Send a request without credentials to a service, and read a limited part of its response."""
+"""Send a request to a service, and read a limited part of its response."""
 
 import contextlib
 import http.client

@@ -132,6 +132,17 @@ def test_without_a_safe_list_one_line_says_why(kind, answers, says):
     assert says in found.describe()
 
 
+@pytest.mark.parametrize("wants_key", [False, True])
+def test_litellm_gets_its_key_only_if_it_wants_one(wants_key, monkeypatch):
+    monkeypatch.setenv("LITELLM_MASTER_KEY", "sk-1")
+    answers = {"/model/info": 401} if wants_key else litellm([("a", "a")])
+    with scripted_service(answers) as service:
+        found = servers.reader_for(service.address, built("litellm")).read("litellm", 10_000)
+    keys = [headers.get("authorization") for path, headers in service.seen if path == "/model/info"]
+    assert keys == ([None, "Bearer sk-1"] if wants_key else [None])
+    assert ("although LITELLM_MASTER_KEY was sent" in found.describe()) is wants_key
+
+
 def test_the_line_says_if_fallbacks_cannot_be_read():
     found = read("litellm", litellm([("a", "a")]) | {"/router/settings": 404})
     assert found.describe().startswith("a; the fallbacks of the service could not be read")

@@ -164,9 +164,10 @@ SMALL = (
 def litellm(server, provider, key=None):
     """Check a proxy that has the models of `litellm_models`, and perhaps a master key."""
     headers = {"authorization": f"Bearer {key}"} if key else {}
-    big = BIG if key else BIG + ALIASES  # `up` gets no list from a proxy that wants a key
-    calls, others = (tuple(_with(call, headers) for call in some) for some in (big, SMALL))
+    calls, others = (
+        tuple(_with(call, headers) for call in some) for some in (BIG + ALIASES, SMALL)
+    )
     detours = Detours(calls=calls, witness=provider, sign="runs big-1")
     scope = Scope(kind="model", stopped="big", other="small", detours=detours, others=others)
-    with UpGate(server).running() as gate:
+    with UpGate(server, LITELLM_MASTER_KEY=key or "").running() as gate:
         check_scope(gate, server, scope)

@@ -1,6 +1,7 @@
 """A real `epochgate up` in front of a server, operated with the commands that a user types."""
 
 import json
+import os
 import re
 import signal
 import subprocess
@@ -16,7 +17,8 @@ from tests.clients.servers.calls import RESPONSE_S, Call, response_to
 class UpGate(Process):
     """The gate of a new folder, for a running `Server`."""
 
-    def __init__(self, server):
+    def __init__(self, server, **variables):
+        self._variables = variables
         self._folder = Path(tempfile.mkdtemp(prefix="up-", dir=server.folder))
         [port] = free_ports(1)
         self.url = f"http://{HOST}:{port}"
@@ -25,7 +27,7 @@ class UpGate(Process):
 
     def _spawn(self, command, output):
         return subprocess.Popen(
-            command, cwd=self._folder, stdin=subprocess.DEVNULL,
+            command, cwd=self._folder, env=os.environ | self._variables, stdin=subprocess.DEVNULL,
             stdout=output, stderr=subprocess.STDOUT,
         )  # fmt: skip
 

@@ -31,11 +31,13 @@ class Inquiry:
         service: Its address.
         deadline: Boot time after which no further request is sent.
         known: What earlier attempts have read about things that never change, by their digest.
+        api_key: Sent as a bearer token, unless it is empty.
     """
 
     service: Address
     deadline: BootNs
     known: dict[str, tuple[str, str]] = field(default_factory=dict)
+    api_key: str = field(default="", repr=False)
 
     def read(self, path: str, body: str | None = None, *, may_recover: bool = False) -> Json:
         """Return the JSON object of a GET request, or of a POST request if there is a body.
@@ -50,6 +52,8 @@ class Inquiry:
         if left_s <= 0:
             raise NoAnswerError
         method, headers = ("POST", {"content-type": "application/json"}) if body else ("GET", {})
+        if self.api_key:
+            headers["authorization"] = f"Bearer {self.api_key}"
         response = probe.send(self.service, method, path, headers, body, left_s)
         has_failed = may_recover and response.status == HTTPStatus.INTERNAL_SERVER_ERROR
         if has_failed or response.status in _NOT_READY:
@@ -57,7 +61,8 @@ class Inquiry:
         if response.status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             raise RefusedError("the service wants an API key")
         if response.status != HTTPStatus.OK:
-            raise RefusedError(f"{path} answers with status {response.status} without an API key")
+            keyless = "" if self.api_key else " without an API key"
+            raise RefusedError(f"{path} answers with status {response.status}{keyless}")
         if not response.body:
             raise RefusedError(f"the answer to {path} is too long or is no JSON object")
         return response.body

@@ -4,13 +4,18 @@ A name that clients use stands for a group of deployments, each with a model of 
 with the same deployments are aliases, and groups that share a provider's model use each other.
 """
 
+import ipaddress
+import os
 from collections import Counter, defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
 from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
 from sidecar.cli.scaffold.probe import Json, member, objects, texts
+
+KEY_VARIABLE = "LITELLM_MASTER_KEY"  # the proxy reads its key from this variable, too
 
 _FALLBACKS = (
     "fallbacks", "context_window_fallbacks", "content_policy_fallbacks", "default_fallbacks",
@@ -18,7 +23,22 @@ _FALLBACKS = (
 
 
 def ask(inquiry: Inquiry) -> Answer:
-    """Return the models."""
+    """Return the models. The key is sent only if the proxy wants one and runs on this machine."""
+    try:
+        return _ask(inquiry)
+    except RefusedError as error:
+        key = os.environ.get(KEY_VARIABLE, "").strip()
+        if not ipaddress.ip_address(inquiry.service.host).is_loopback:
+            raise
+        if not (key and key.isascii() and key.isprintable()):
+            raise RefusedError(f"{error}; set {KEY_VARIABLE} as for LiteLLM") from None
+    try:
+        return _ask(replace(inquiry, api_key=key))
+    except RefusedError as error:
+        raise RefusedError(f"{error}, although {KEY_VARIABLE} was sent") from None
+
+
+def _ask(inquiry: Inquiry) -> Answer:
     # Without a database, LiteLLM answers a request that lacks its key with status 500.
     groups, has_wildcards = _groups(objects(inquiry.read("/model/info").get("data")))
     if len(groups) > ENTRIES_MAX:
