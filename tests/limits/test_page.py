@@ -20,6 +20,8 @@ from sidecar.core.issuer import fleet, state
 from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_search
 from sidecar.core.log import note, record
 from sidecar.core.objects import beat, epoch, halt, report, trust
+from sidecar.core.request import field_values
+from sidecar.core.request.body import decompression, form_fields, json_fields
 from sidecar.core.rules import clause_check, policy, profile, routes
 from sidecar.explain.policy import differences, overlap
 from tests.paths import ROOT
@@ -46,6 +48,13 @@ SIZES = {
     "a value that a pod has written": batches.VALUE_MAX_BYTES,
     "the reply to one batch of reads": batches.REPORTS_MAX_BYTES,
     "the reply to one search for names": pod_search.SCAN_MAX_BYTES,
+    "the value of a key or field that the policy names": form_fields.VALUE_MAX_BYTES,
+    "all headers of one part": form_fields.HEADERS_MAX_BYTES,
+    "a compressed body after decompression": decompression.TOTAL_MAX_BYTES,
+    "the window of a zstd body, which only `--ultra` and `--long` exceed": (
+        2**decompression.WINDOW_MAX_LOG
+    ),
+    "what the windows of all zstd bodies in one process hold": decompression.WINDOWS_MAX_BYTES,
 }
 COUNTS = {
     "levels of YAML": yaml_limits.DEPTH_MAX,
@@ -74,6 +83,18 @@ COUNTS = {
     "fields of a crowded hash `reports` in one read": hash_reads.SAMPLE_FIELDS,
     "fields of the hash `heads` in one cleanup": head_cleanup.SAMPLE_FIELDS,
     "fields of the hash `heads`": head_cleanup.HEADS_MAX,
+    "keys of a JSON object in which the policy names a key, counted anew after about each 64 KiB": (
+        json_fields.KEYS_MAX
+    ),
+    "keys of such an object that is an item of a list": json_fields.ITEM_KEYS_MAX,
+    "items of a JSON list in which the policy names a key": json_fields.ITEMS_MAX,
+    "models that one request names": field_values.MODELS_MAX,
+    "messages of a JSON-RPC batch": json_fields.BATCH_MAX,
+    "parts of a form": form_fields.PARTS_MAX,
+    "headers of one part": form_fields.HEADERS_MAX,
+    "factor by which any stretch of a compressed body expands, beyond its first 4 MiB": (
+        decompression.RATIO_MAX
+    ),
 }
 
 
