@@ -18,8 +18,6 @@ from contextlib import suppress
 from dataclasses import asdict
 from itertools import chain
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing.peer_failures import CANNOT_LIST
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.snapshot import State
 from sidecar.core.envelope import KeyId
@@ -39,6 +37,8 @@ from sidecar.core.peers.pod_keys import NONCE_LIFETIME_MS, REPORT_INTERVAL_MAX_M
 from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
+from sidecar.sync.peer_failures import CANNOT_LIST
+from sidecar.sync.peer_reads import PeerLike
 
 Row = dict[str, object]
 SILENT = "silent"

@@ -16,7 +16,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.core import envelope
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer import governance
@@ -27,6 +26,7 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
 from sidecar.randomness import fresh_bytes
+from sidecar.sync.peer_reads import PeerLike
 
 T = TypeVar("T")
 

@@ -26,7 +26,6 @@ from msgspec.structs import replace
 from sidecar import signer
 from sidecar.authority.full_collections import FullCollections
 from sidecar.authority.peer_lanes import PeerCommand, PeerLanes
-from sidecar.authority.peer_lanes import PeerLike as PeerLike  # noqa: PLC0414
 from sidecar.authority.state_file import StateStore
 from sidecar.clock import Clock
 from sidecar.config.sections import AuthorityConfig
@@ -57,6 +56,7 @@ from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
+from sidecar.sync.peer_reads import PeerLike
 
 
 class RecordError(Exception):

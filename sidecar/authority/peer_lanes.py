@@ -5,63 +5,16 @@ or the peer closes it, the connection that carries beats and orders is not affec
 """
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
-from typing import Protocol
+from collections.abc import Callable, Sequence
 
-from sidecar.core.follower.events import PeerFailed, PeerReplied, ReadPeer, WriteCommand
+from sidecar.core.follower.events import PeerFailed, PeerReplied, ReadPeer
 from sidecar.core.issuer.events import AskPeer, Event, Lane, PeerAnswered, PeerWrote, WritePeer
 from sidecar.core.peers.fault import PeerError
-from sidecar.core.peers.replies import BatchReply
+from sidecar.sync.peer_reads import PeerLike
 
 PeerCommand = ReadPeer | AskPeer | WritePeer
 
 SPARE_LANES = (Lane.HASH, Lane.POD_SEARCH, Lane.HASH_SEARCH)
-
-
-class PeerLike(Protocol):
-    """The interface of a peer."""
-
-    @property
-    def id(self) -> str:
-        """Short name of the peer."""
-
-    async def read(
-        self, strings: tuple[str, ...], hashes: tuple[str, ...], max_bytes: int, tag: bytes
-    ) -> Mapping[str, tuple[bytes, ...]]:
-        """Read keys with a reply bound to `tag`.
-
-        Raises PeerError, and does not block beyond its timeout.
-        """
-
-    async def execute(
-        self, want: ReadPeer, tag: bytes
-    ) -> tuple[Mapping[str, tuple[bytes, ...]], bool]:
-        """Write, then read. The result of the read is valid even if the write was denied.
-
-        Returns:
-            The values, and whether the write succeeded.
-
-        Raises:
-            PeerError: the peer did not answer.
-        """
-
-    async def run(
-        self,
-        commands: Sequence[WriteCommand],
-        max_bytes: int,
-        tag: bytes,
-        value_max_bytes: int | None = None,
-    ) -> list[BatchReply]:
-        """Run commands and return each reply, also errors. Raises PeerError if there are none."""
-
-    async def write(self, commands: Sequence[WriteCommand], tag: bytes) -> bytes | None:
-        """Run commands, and return the value that a SET with the option GET replaced, or None.
-
-        Raises PeerError unless the peer acknowledged all of them.
-        """
-
-    def close(self) -> None:
-        """Close the connection."""
 
 
 class PeerLanes:

@@ -9,11 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from sidecar.authority.archive import named_blobs
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import missing_links, peer_objects
 from sidecar.authority.signing.missing_links import MissingLinks
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import CANNOT_FOLLOW, OK
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.core import envelope
 from sidecar.core.instant import WallMs
@@ -22,6 +19,9 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CANNOT_FOLLOW, OK, CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 RECENT_EPOCHS = 8  # compared in any case; a peer without beats does not show where its readers are
 EPOCHS_PER_FETCH = 8  # the blobs of these are in memory together
@@ -54,10 +54,10 @@ async def repair_peers(
         clears: Clears that the command is about to publish.
         count_min: How many epochs are compared in any case.
     """
-    _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
-    peers = peer_objects.answering(peers, results)
+    _, results = await peer_reads.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
+    peers = peer_reads.answering(peers, results)
     try:
-        trust = await peer_objects.find_newest_trust(peers, pinned, now)
+        trust = await peer_reads.find_newest_trust(peers, pinned, now)
     except CeremonyError as error:
         return Repair(results | {peer.id: f"{CANNOT_FOLLOW}: {error}" for peer in peers}, {})
     reader, missing = await plan_repair(peers, trust, now, clears=clears, count_min=count_min)
@@ -153,7 +153,7 @@ class _Writer:
         if sha256 is None:
             return
         # Another command may have published a later epoch while this one was copying.
-        raws, results = await peer_objects.read_unverified([peer], (key,))
+        raws, results = await peer_reads.read_unverified([peer], (key,))
         self._reader.results.update(results)
         if raws == self._reader.heads[peer.id]:
             await self._write({peer.id: [("SET", key, sha256)]})

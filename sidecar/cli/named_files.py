@@ -9,8 +9,6 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from sidecar import bounded_read, clock, file_kind, saved_text, signer
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.config.problem import Problem
 from sidecar.config.read import Loaded
@@ -21,6 +19,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
 from sidecar.file_kind import FileKind
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 
 _Config = SidecarConfig | AuthorityConfig | ConsoleConfig
 
@@ -78,7 +78,7 @@ def compare_with_peers(config: _Config, found: Findings) -> list[Problem]:
     addresses = config.sync.peers if isinstance(config, SidecarConfig) else config.peers
     try:
         newest = PeerTarget(pinned, addresses).run(
-            lambda peers: peer_objects.find_newest_trust(peers, pinned, clock.now().wall)
+            lambda peers: peer_reads.find_newest_trust(peers, pinned, clock.now().wall)
         )
     except CeremonyError as error:
         return [Problem("spec.trust.file", str(error), "")]

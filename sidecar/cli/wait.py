@@ -9,7 +9,6 @@ import click
 
 from sidecar import clock
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.fleet_status import live_fleet
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.cli.options.common_options import DURATION, output_option
@@ -19,6 +18,8 @@ from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Role
 from sidecar.fleet_view.instances import Instance
 from sidecar.fleet_view.names import list_names
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 _NOBODY = "nobody reports"
@@ -61,7 +62,7 @@ def wait(
 
     async def job(peers: Sequence[Peer]) -> tuple[_Progress, str]:
         now = clock.now().wall
-        trust = await peer_objects.find_newest_trust(peers, target.trust, now)
+        trust = await peer_reads.find_newest_trust(peers, target.trust, now)
         newest = (await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)).newest
         roster = frozenset(() if newest is None else newest.predicate.scope.instances)
         ends_s = asyncio.get_running_loop().time() + timeout_ms / 1000

@@ -7,7 +7,6 @@ nothing. Only a new trust document removes objects, if their keys no longer coun
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
-from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.object_signer import open_epoch
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import halt
@@ -16,6 +15,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_reads
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +97,7 @@ class View:
         """Return the view with a newer beat of an authority, if the bytes are one."""
         if any(raw == seen.raw for seen in self.beats.values()):
             return self
-        beat = peer_objects.open_beat(raw, self.trust, now)
+        beat = peer_reads.open_beat(raw, self.trust, now)
         if beat is None or beat.body.domain != self.trust.domain:
             return self
         before = self.beats.get(beat.issuer)

@@ -10,7 +10,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from sidecar.authority.signing.peer_objects import READ_MAX_BYTES
 from sidecar.clock import Clock
 from sidecar.config.sections import PeerAddress
 from sidecar.console.peer_view import View
@@ -24,6 +23,7 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
 from sidecar.randomness import fresh_bytes
+from sidecar.sync.peer_reads import READ_MAX_BYTES
 from sidecar.sync.redis_client import Peer
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log

@@ -26,8 +26,8 @@ from sidecar.ext_authz.grpc_messages import (
 from sidecar.ext_authz.original_request import Source, UnclearRequestError
 from sidecar.ext_authz.server import AuthzServer
 from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.listener import UNIX_MODE, open_sockets
 from sidecar.proxy.request_body import TURN_BYTES
+from sidecar.telemetry.sockets import UNIX_MODE, open_sockets
 
 AUTHORIZATION = "envoy.service.auth.v3.Authorization"
 HEALTH = "grpc.health.v1.Health"

@@ -18,7 +18,7 @@ class HttpServer(AuthzServer):
     Args:
         context: See `AuthzServer`.
         address: Where to listen.
-        socks: Listening sockets from `listener.open_sockets`; if empty, the server opens its own.
+        socks: Listening sockets from `sockets.open_sockets`; if empty, the server opens its own.
     """
 
     def __init__(

@@ -28,9 +28,6 @@ from sidecar.authority.instances.keeper import PEER_TIMEOUT_MS
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.authority.peer_lanes import SPARE_LANES
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.config import read
 from sidecar.config.sections import AuthorityConfig
 from sidecar.core.issuer.fleet import Member
@@ -46,6 +43,8 @@ from sidecar.processes.start import begin_start, finish_start
 from sidecar.processes.start_error import StartError
 from sidecar.processes.system.signals import Shutdown
 from sidecar.signer import FileSigner
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError, explain_failures
 from sidecar.telemetry import authority_metrics, http_server, logs, status_port
 from sidecar.telemetry.certificates import tls_servers
 from sidecar.telemetry.expiry_watch import ExpiryWatch
@@ -231,10 +230,10 @@ async def _check_roles(
         return
     peers = tuple(open_peers(config.peers, START_TIMEOUT_MS).values())
     try:
-        _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(trust.domain),))
-        answering = peer_objects.answering(peers, results)
+        _, results = await peer_reads.read_unverified(peers, (redis_keys.head_key(trust.domain),))
+        answering = peer_reads.answering(peers, results)
         with suppress(CeremonyError):  # of two contradictory documents, neither counts
-            trust = await peer_objects.find_newest_trust(answering, trust, clock.now().wall)
+            trust = await peer_reads.find_newest_trust(answering, trust, clock.now().wall)
     finally:
         for peer in peers:
             peer.close()

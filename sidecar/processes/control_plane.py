@@ -30,10 +30,10 @@ from sidecar.processes.parts import audit_log, follower
 from sidecar.processes.parts.audit_log import AuditLog
 from sidecar.processes.parts.integrity import IntegrityReporter
 from sidecar.processes.parts.network import open_peers
-from sidecar.processes.parts.ports import open_status_port
 from sidecar.processes.parts.sinks import Sinks, open_sinks
 from sidecar.processes.parts.state_changes import StateChangeWatcher
 from sidecar.processes.reporting.gate_report import GateReport, WorkerFaults
+from sidecar.processes.reporting.port import open_status_port
 from sidecar.processes.start import begin_start, finish_start
 from sidecar.processes.system.signals import Shutdown
 from sidecar.processes.trust_file import TrustFileWatch

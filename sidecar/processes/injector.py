@@ -20,9 +20,9 @@ from sidecar.processes.parts.credential_renewal import renewing_context
 from sidecar.processes.parts.ports import listen
 from sidecar.processes.start import finish_start
 from sidecar.processes.start_error import StartError, system_message
-from sidecar.proxy.listener import open_sockets
 from sidecar.telemetry import http_server, logs, status_port
 from sidecar.telemetry.logs import Log
+from sidecar.telemetry.sockets import open_sockets
 
 
 async def run_injector(path: Path) -> None:

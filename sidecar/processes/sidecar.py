@@ -11,9 +11,9 @@ from sidecar.processes.control_plane import GateParts, run_control_plane
 from sidecar.processes.data_plane.servers import Servers, log_addresses
 from sidecar.processes.parts import audit_log, parent_keys
 from sidecar.processes.parts.fence_key import fence_signer, make_key, write_key
-from sidecar.processes.parts.ports import add_pod_ports
 from sidecar.processes.parts.shutdown import drain
 from sidecar.processes.reporting.gate_report import WorkerFaults
+from sidecar.processes.reporting.port import add_pod_ports
 from sidecar.processes.system.signals import Shutdown
 
 

@@ -87,7 +87,7 @@ class Server:
         observer: Counts requests and errors.
         fence: Signs permitted requests for the upstream; None if the upstream checks no signature.
         tokens: Reads and makes tokens of parent decisions; None without a key for them.
-        socks: Listening sockets from `listener.open_sockets`; if empty, the server opens its own.
+        socks: Listening sockets from `sockets.open_sockets`; if empty, the server opens its own.
         records_clients: Whether audit records contain the client's address.
     """
 

@@ -12,7 +12,8 @@ import pytest
 from sidecar.config.sections import Address, Proxy, UnixAddress
 from sidecar.core.reason import Reason
 from sidecar.core.rules.routes import UpstreamAddress
-from sidecar.proxy.listener import Inbound, Listener, open_sockets, original_destination
+from sidecar.proxy.listener import Inbound, Listener, original_destination
+from sidecar.telemetry.sockets import open_sockets
 from tests.proxy.world import Received, request, running
 
 HERE = Address("127.0.0.1", 0)

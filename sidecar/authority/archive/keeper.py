@@ -15,7 +15,6 @@ from contextlib import suppress
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.archive.folder import ArchiveFolder, Copy
 from sidecar.authority.evidence.folder import payload_digest
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.core import canonical, envelope
 from sidecar.core.objects.epoch import Epoch, parse_unverified
@@ -23,6 +22,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_reads import PeerLike
 
 PERIOD_S = 0.25
 REFILL_PERIODS = 8  # peers are checked every two seconds
@@ -173,9 +174,9 @@ class ArchiveKeeper:
         checked = list(dict.fromkeys((*ends, *earlier[start : self._turn])))
         for peer in self._peers:
             keys = tuple(_key(trust.domain, copy) for copy in checked)
-            found, results = await peer_objects.read_unverified([peer], keys)
+            found, results = await peer_reads.read_unverified([peer], keys)
             held = {payload_digest(raw) for raw in found}
-            if results[peer.id] == peer_objects.OK and any(c.sha256 not in held for c in checked):
+            if results[peer.id] == peer_failures.OK and any(c.sha256 not in held for c in checked):
                 await self._write(peer, trust.domain, copies)
 
     async def _write(self, peer: PeerLike, domain: str, copies: Sequence[Copy]) -> None:
@@ -187,7 +188,7 @@ class ArchiveKeeper:
                 batch.append(("SET", _key(domain, copy), raw))
                 size += len(raw)
             if batch and (size >= BATCH_MAX_BYTES or copy is copies[-1]):
-                if (await peer_objects.publish([peer], batch))[peer.id] != peer_objects.OK:
+                if (await peer_objects.publish([peer], batch))[peer.id] != peer_failures.OK:
                     return
                 batch, size = [], 0
 

@@ -5,7 +5,6 @@ from contextlib import suppress
 
 from msgspec import UNSET
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import service_entries
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Predicate
@@ -14,6 +13,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import profile
 from sidecar.core.rules.enforcement import FindBlob
+from sidecar.sync.peer_reads import PeerLike
 
 
 def list_named(predicates: Iterable[Predicate], find: FindBlob) -> dict[str, int]:

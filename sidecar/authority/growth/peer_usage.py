@@ -13,8 +13,6 @@ from contextlib import suppress
 from sidecar import clock
 from sidecar.authority.growth import limits
 from sidecar.authority.growth.limits import Limit, Usage
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects
 from sidecar.core.issuer import governance
 from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.issuer.reading.batches import values_in
@@ -24,6 +22,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.replies import BatchReply
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_reads import PeerLike
 
 READ_MAX_S = 5.0  # for one peer
 BATCH_KEYS = 2_000
@@ -76,7 +76,7 @@ async def _read_peer(peer: PeerLike, trust: Trust) -> AsyncIterator[Usage]:
     for (key, limit), raw in zip(folders, figures, strict=True):
         if isinstance(raw, bytes) and (match := _FIGURES.fullmatch(raw)):
             yield Usage(limit, key[:16], int(match[1]), int(match[2]))
-    for beat in await peer_objects.read_beats([peer], trust, clock.now().wall):
+    for beat in await peer_reads.read_beats([peer], trust, clock.now().wall):
         if (head := beat.body.gov_log).size:
             name = governance.key_name(head.origin)
             yield Usage(Limit.GOVERNANCE_LOG, name, head.size, limits.GOVERNANCE_RECORDS_MAX)

@@ -15,12 +15,12 @@ from sidecar.authority.evidence import folder
 from sidecar.authority.growth import peer_usage
 from sidecar.authority.growth.limits import Limit, Usage
 from sidecar.authority.instances import day_list
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.randomness import fresh_bytes
+from sidecar.sync.peer_reads import PeerLike
 
 PERIOD_S = 300.0
 LIFETIME_MS = 900_000  # of the figures on the peers

@@ -14,7 +14,6 @@ from itertools import chain
 
 from sidecar.authority.instances.day_list import ListedLog
 from sidecar.authority.instances.tracker import DayTracker
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.core import canonical
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer.instances.turns import in_turn
@@ -27,6 +26,7 @@ from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import ProtocolError
 from sidecar.randomness import fresh_bytes
+from sidecar.sync.peer_reads import PeerLike
 
 URGENT_MAX = 512  # logs in one round, of instances that are new or gone
 ROUTINE_MAX = 64  # and of the others

@@ -4,14 +4,16 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError, list_removals
+from sidecar.authority.signing.object_signer import list_removals
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 CLAIM_MS = 30_000  # longer than signing and publishing take, even with a hardware key
 
@@ -96,7 +98,7 @@ async def claim_successor(
 
     async def claim(peer: PeerLike) -> list[bytes]:
         await peer_objects.publish([peer], [("SET", key, claim_id, "NX", "PX", str(CLAIM_MS))])
-        return (await peer_objects.read_unverified([peer], (key,)))[0]
+        return (await peer_reads.read_unverified([peer], (key,)))[0]
 
     won: list[PeerLike] = []
 

@@ -10,14 +10,15 @@ but a person must be able to override it.
 
 from collections.abc import Iterable, Sequence
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Trust
+from sidecar.sync import peer_failures
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 NEXT_STEP = (
     "a new epoch would get a number that is already used; start an authority with its state "
@@ -35,7 +36,7 @@ async def find_lost_epoch(
     """
     try:
         state = await peer_objects.read_state(peers, trust, now, trust.body.quorum.r, orders=False)
-    except (peer_objects.TooFewPeersError, CeremonyError):
+    except (peer_failures.TooFewPeersError, CeremonyError):
         return None
     if state.newest is None and state.notes:  # the epoch is there, but has other keys
         return None

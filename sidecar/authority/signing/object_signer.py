@@ -16,7 +16,6 @@ from msgspec import UNSET
 
 from sidecar import signer
 from sidecar.authority.signing import epoch_plan
-from sidecar.authority.signing.epoch_plan import CeremonyError as CeremonyError  # noqa: PLC0414
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.core import canonical, envelope
 from sidecar.core.decision import partial_halts
@@ -33,6 +32,7 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.epoch_removals import EpochInventory, find_removals
 from sidecar.signer import Signer
+from sidecar.sync.peer_failures import CeremonyError
 
 ScopeKind = Literal["global", "service", "route", "model", "tool", "tenant", "instance", "drill"]
 

@@ -14,11 +14,9 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import missing_links, peer_objects, peer_orders, trust_floors
 from sidecar.authority.signing.missing_links import Holdings, Links
 from sidecar.authority.signing.object_signer import open_epoch
-from sidecar.authority.signing.peer_failures import OK
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import trust as trust_document
 from sidecar.core.objects.epoch import Epoch
@@ -26,6 +24,9 @@ from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK
+from sidecar.sync.peer_reads import PeerLike
 
 TRUSTS_PER_READ = 16
 
@@ -65,7 +66,7 @@ class HoldingsReader:
     @property
     def answering(self) -> list[PeerLike]:
         """The peers that have answered each read."""
-        return peer_objects.answering(self._peers, self.results)
+        return peer_reads.answering(self._peers, self.results)
 
     async def read_trusts(self) -> None:
         """Read the trust documents up to the one in force."""
@@ -190,7 +191,7 @@ class HoldingsReader:
     async def _read(
         self, strings: tuple[str, ...] = (), hashes: tuple[str, ...] = ()
     ) -> dict[str, list[bytes]]:
-        reads = (peer_objects.read_unverified([peer], strings, hashes) for peer in self.answering)
+        reads = (peer_reads.read_unverified([peer], strings, hashes) for peer in self.answering)
         values: dict[str, list[bytes]] = {}
         for raws, results in await asyncio.gather(*reads):
             self.results.update(results)

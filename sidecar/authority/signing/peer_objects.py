@@ -13,35 +13,32 @@ Rules:
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_failures
-from sidecar.authority.signing.object_signer import CeremonyError, open_epoch
-from sidecar.authority.signing.peer_failures import TooFewPeersError as TooFewPeersError  # noqa: PLC0414
-from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.object_signer import open_epoch
 from sidecar.core import canonical, envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
-from sidecar.core.objects import beat, halt
 from sidecar.core.objects import epoch as epochs
-from sidecar.core.objects.beat import Beat
+from sidecar.core.objects import halt
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
-from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_failures
+from sidecar.sync.peer_failures import OK, CeremonyError
+from sidecar.sync.peer_reads import (
+    PeerLike,
+    answering,
+    read_each,
+    read_unverified,
+    tag_of,
+)
 
-P = TypeVar("P", bound=PeerLike)
-
-READ_MAX_BYTES = halt.REPLY_MAX_BYTES
-TRUST_BATCH = 32  # trust documents in one read; a halt may wait for all that follow the file
 HISTORY_MAX = 1024  # epochs; sidecars follow a chain up to the same length
-
-OK = peer_failures.OK
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,54 +60,6 @@ class PeerState:
     notes: tuple[str, ...] = ()
 
 
-async def find_newest_trust(
-    peers: Sequence[PeerLike], trust: Trust, now: WallMs, required: int = 0
-) -> Trust:
-    """Return the newest trust document that follows `trust` on any peer.
-
-    Args:
-        peers: The peers to read.
-        trust: The trust document to start from.
-        now: Wall clock.
-        required: Number of peers that must answer.
-
-    Raises:
-        TooFewPeersError: fewer peers answered.
-        CeremonyError: two documents with the same number follow one document.
-    """
-    count = 1  # most files are current
-    while True:
-        versions = range(trust.version + 1, trust.version + 1 + count)
-        keys = tuple(redis_keys.trust_key(trust.domain, version) for version in versions)
-        answers, results = await _read(peers, keys, ())
-        peers = answering(peers, results, required)
-        for key in keys:
-            raws = {raw for reply in answers.values() for raw in reply.get(key, ())}
-            if (successor := _find_successor(trust, raws, now)) is None:
-                return trust
-            trust = successor
-        count = TRUST_BATCH
-
-
-def _find_successor(trust: Trust, raws: Iterable[bytes], now: WallMs) -> Trust | None:
-    opened = filter(None, (_open_successor(trust, raw, now) for raw in sorted(raws)))
-    following = {successor.sha256: successor for successor in opened}
-    if len(following) > 1:
-        raise CeremonyError(
-            f"two valid trust documents have number {trust.version + 1}; root keys signed both; "
-            "find out which one is intended; if each is in use in a region of its own, "
-            f"{peer_failures.REJOIN}"
-        )
-    return next(iter(following.values()), None)
-
-
-def _open_successor(trust: Trust, raw: bytes, now: WallMs) -> Trust | None:
-    try:
-        return trust.open_successor(raw, now)
-    except ProtocolError:
-        return None
-
-
 async def read_state(
     peers: Sequence[PeerLike], trust: Trust, now: WallMs, required: int, *, orders: bool = True
 ) -> PeerState:
@@ -128,7 +77,7 @@ async def read_state(
         CeremonyError: two valid epochs have the same number.
     """
     head_key, halts_key = redis_keys.head_key(trust.domain), redis_keys.halts_key(trust.domain)
-    answers, results = await _read(peers, (head_key,), (halts_key,) if orders else ())
+    answers, results = await read_each(peers, (head_key,), (halts_key,) if orders else ())
     peers = answering(peers, results, required)
     notes: list[str] = []
     digests = {
@@ -207,7 +156,7 @@ async def read_blobs(
     Blobs that no peer has are missing.
     """
     keys = {redis_keys.blob_key(trust.domain, sha256): sha256 for sha256 in digests}
-    answers, _ = await _read(peers, tuple(keys), ())
+    answers, _ = await read_each(peers, tuple(keys), ())
     return {
         sha256: raw
         for key, sha256 in keys.items()
@@ -217,35 +166,12 @@ async def read_blobs(
     }
 
 
-async def read_beats(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> list[Beat]:
-    """Return the valid beats on the peers, without those that have expired."""
-    keys = tuple(redis_keys.beat_key(trust.domain, issuer) for issuer in trust.keys[Role.BEAT])
-    envelopes, _ = await read_unverified(peers, keys)
-    verified = (open_beat(raw, trust, now) for raw in envelopes)
-    slack_ms = trust.body.limits.skew_max_ms
-    return [
-        candidate
-        for candidate in verified
-        if candidate is not None
-        and now < candidate.body.issued_at + candidate.body.ttl_ms + slack_ms
-    ]
-
-
-def open_beat(raw: bytes, trust: Trust, now: WallMs) -> Beat | None:
-    """Return a verified beat, or None if the bytes are no valid beat."""
-    try:
-        sealed = envelope.parse(raw, beat.MAX_BYTES)
-        return beat.parse(trust.open_single(sealed, Role.BEAT, beat.PAYLOAD_TYPE, now))
-    except ProtocolError:
-        return None
-
-
 async def publish(peers: Sequence[PeerLike], commands: Sequence[WriteCommand]) -> dict[str, str]:
     """Run the same commands on all peers at once. Return peer -> `ok`, or why the write failed."""
 
     async def one(peer: PeerLike) -> str:
         try:
-            await peer.write(commands, _tag(*(part for line in commands for part in line)))
+            await peer.write(commands, tag_of(*(part for line in commands for part in line)))
         except PeerError as error:
             return str(error)
         return OK
@@ -286,50 +212,13 @@ def order_commands(trust: Trust, order: Order) -> list[WriteCommand]:
     ]
 
 
-def answering(peers: Sequence[P], results: Mapping[str, str], required: int = 0) -> list[P]:
-    """Return the peers that answered, so that further reads don't wait for the others again.
-
-    Raises:
-        TooFewPeersError: there are fewer than `required`.
-    """
-    found = [peer for peer in peers if results.get(peer.id) == OK]
-    if len(found) < required:
-        why = explain_failures(results)
-        raise TooFewPeersError(f"{len(found)} of {required} needed peers answered {why}")
-    return found
-
-
-async def read_unverified(
-    peers: Sequence[PeerLike], strings: tuple[str, ...] = (), hashes: tuple[str, ...] = ()
-) -> tuple[list[bytes], dict[str, str]]:
-    """Return the distinct values of some keys, and peer -> `ok`, or why it did not answer."""
-    answers, results = await _read(peers, strings, hashes)
-    values = {raw for reply in answers.values() for raws in reply.values() for raw in raws}
-    return sorted(values), results
-
-
-async def _read(
-    peers: Sequence[PeerLike], strings: tuple[str, ...], hashes: tuple[str, ...]
-) -> tuple[dict[str, Mapping[str, tuple[bytes, ...]]], dict[str, str]]:
-    async def one(peer: PeerLike) -> Mapping[str, tuple[bytes, ...]] | str:
-        try:
-            return await peer.read(strings, hashes, READ_MAX_BYTES, _tag(*strings, *hashes))
-        except PeerError as error:
-            return str(error)
-
-    replies = await asyncio.gather(*(one(peer) for peer in peers))
-    pairs = [(peer.id, reply) for peer, reply in zip(peers, replies, strict=True)]
-    answers = {peer: reply for peer, reply in pairs if not isinstance(reply, str)}
-    return answers, {peer: reply if isinstance(reply, str) else OK for peer, reply in pairs}
-
-
 async def _read_epochs(
     peers: Sequence[PeerLike], trust: Trust, now: WallMs, digests: Sequence[str], notes: list[str]
 ) -> list[tuple[Epoch, bytes]]:
     keys = {redis_keys.epoch_key(trust.domain, sha256): sha256 for sha256 in digests}
     if not keys:
         return []
-    answers, _ = await _read(peers, tuple(keys), ())
+    answers, _ = await read_each(peers, tuple(keys), ())
     epochs_found: list[tuple[Epoch, bytes]] = []
     for key, sha256 in keys.items():
         raws = {raw for reply in answers.values() for raw in reply.get(key, ())}
@@ -391,9 +280,3 @@ def _open_order(raw: bytes, trust: Trust, now: WallMs) -> Order | None:
         return halt.open_order(raw, trust, now)
     except ProtocolError:
         return None
-
-
-def _tag(*parts: str | bytes) -> bytes:
-    # Two equal batches may have the same tag, because their replies are interchangeable.
-    text = [part.encode() if isinstance(part, str) else part for part in parts]
-    return canonical.digest(b"\n".join(text)).encode()

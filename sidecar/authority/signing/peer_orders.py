@@ -13,9 +13,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import halt
 from sidecar.core.objects import trust as trust_document
@@ -25,6 +22,9 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 COUNT_MAX_BYTES = 1024  # of a reply with a number, or with an error
 
@@ -50,19 +50,19 @@ class PeerOrders:
     @property
     def answered(self) -> int:
         """Number of peers that answered."""
-        return sum(result == peer_objects.OK for result in self.results.values())
+        return sum(result == peer_failures.OK for result in self.results.values())
 
 
 async def read_all_orders(peers: Sequence[PeerLike], pinned: Trust, now: WallMs) -> PeerOrders:
     """Return the orders of all peers that answer, and the trust document in force."""
-    raws, results = await peer_objects.read_unverified(
+    raws, results = await peer_reads.read_unverified(
         peers, hashes=(redis_keys.halts_key(pinned.domain),)
     )
-    peers = peer_objects.answering(peers, results)
+    peers = peer_reads.answering(peers, results)
     newest = pinned
     # Two contradictory documents cause a quarantine, which a clear must be able to end.
     with suppress(CeremonyError):
-        newest = await peer_objects.find_newest_trust(peers, pinned, now)
+        newest = await peer_reads.find_newest_trust(peers, pinned, now)
     chain = await _read_chain(peers, pinned, newest, now)
     valid: list[Order] = []
     outdated: list[Order] = []
@@ -82,10 +82,10 @@ async def _read_chain(
 ) -> list[Trust]:
     """Return the documents up to `newest`, oldest first, as far back as they can be found."""
     keys = tuple(redis_keys.trust_key(pinned.domain, n) for n in range(1, newest.version))
-    known, size = {pinned.sha256: pinned}, peer_objects.TRUST_BATCH
+    known, size = {pinned.sha256: pinned}, peer_reads.TRUST_BATCH
     for start in range(0, len(keys), size):
-        raws, results = await peer_objects.read_unverified(peers, keys[start : start + size])
-        peers = peer_objects.answering(peers, results)
+        raws, results = await peer_reads.read_unverified(peers, keys[start : start + size])
+        peers = peer_reads.answering(peers, results)
         for raw in raws:
             with suppress(ProtocolError):
                 document = trust_document.parse(raw, now)
@@ -108,8 +108,8 @@ async def find_lost_orders(
     it. The orders are not verified, because sidecars also keep those of revoked keys.
     """
     key = redis_keys.halts_key(trust.domain)
-    envelopes, results = await peer_objects.read_unverified(peers, (), (key,))
-    if len(peer_objects.answering(peers, results)) < trust.body.quorum.r:
+    envelopes, results = await peer_reads.read_unverified(peers, (), (key,))
+    if len(peer_reads.answering(peers, results)) < trust.body.quorum.r:
         return []
     orders = []
     for raw in envelopes:

@@ -10,8 +10,8 @@ Rules:
 
 from collections.abc import Mapping, Sized
 
-from sidecar.authority.signing.peer_failures import OK, explain_failures
 from sidecar.core.objects.trust import Quorum
+from sidecar.sync.peer_failures import OK, explain_failures
 
 
 def has_several(peers: Sized, quorum: Quorum) -> bool:

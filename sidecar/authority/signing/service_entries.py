@@ -4,20 +4,16 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 from msgspec import UNSET
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.epoch_plan import (
-    NO_ENTRIES,
-    CeremonyError,
-    EpochPlan,
-    ServiceEntries,
-)
+from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, ServiceEntries
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.services import NO_ENTRY, Entry
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import epoch_removals, profile, routes
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 BATCH_MAX_BYTES = 3 * 1024 * 1024  # of the blobs in one reply
 

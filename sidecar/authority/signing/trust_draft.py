@@ -19,7 +19,6 @@ from dataclasses import dataclass
 
 import msgspec
 
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import KeyId
 from sidecar.core.instant import WallMs
@@ -27,6 +26,7 @@ from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import Signer
+from sidecar.sync.peer_failures import CeremonyError
 
 
 @dataclass(frozen=True, slots=True)

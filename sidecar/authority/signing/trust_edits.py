@@ -14,12 +14,12 @@ from collections.abc import Iterable, Mapping, Sequence
 import msgspec
 from msgspec import UNSET
 
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Key, Revoked, Role, RoleKeys, TrustBody
+from sidecar.sync.peer_failures import CeremonyError
 
 KEY_ID_LETTERS_MIN = 8  # digits of a key ID that a person must type
 DRAFT_MAX_BYTES = trust.MAX_BYTES - 2048  # the rest is for floors, which are added last

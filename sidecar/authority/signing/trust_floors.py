@@ -17,7 +17,6 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
 from sidecar.core import canonical
 from sidecar.core.envelope import KeyId
@@ -30,6 +29,8 @@ from sidecar.core.objects.trust import Floors, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_reads import PeerLike
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,11 +96,11 @@ async def read_beats(peer: PeerLike, trust: Trust, now: WallMs) -> list[Beat]:
         return []
     tag = canonical.digest("\n".join(keys).encode()).encode()
     try:
-        answer = await peer.read(keys, (), peer_objects.READ_MAX_BYTES, tag)
+        answer = await peer.read(keys, (), peer_reads.READ_MAX_BYTES, tag)
     except PeerError:
         return []  # another peer has every beat that enough peers acknowledged
     raws = [raw for key in keys for raw in answer.get(key, ())]
-    beats = [beat for raw in raws if (beat := peer_objects.open_beat(raw, trust, now)) is not None]
+    beats = [beat for raw in raws if (beat := peer_reads.open_beat(raw, trust, now)) is not None]
     return [beat for beat in beats if beat.body.domain == trust.domain]
 
 

@@ -11,7 +11,6 @@ from sidecar import clock
 from sidecar.audit.read import journal_set
 from sidecar.audit.read.query import RecordFilter, search
 from sidecar.audit.read.request_rate import Minute, RequestRate
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.bench.client import Side, Usage
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.http_client import local_url, open_url
@@ -24,6 +23,7 @@ from sidecar.config.sections import SidecarConfig
 from sidecar.config.traffic import Address
 from sidecar.core.expiry import DAY_MS
 from sidecar.core.rules import routes
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.telemetry.process_metrics import CPU, MEMORY
 
 # In the working directory, in the container image, and in the shipped Kubernetes manifests.

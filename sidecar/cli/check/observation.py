@@ -14,8 +14,7 @@ from sidecar import clock
 from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import lost_epoch, peer_objects, peer_orders, service_entries
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, ServiceEntries
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import PeerState, TooFewPeersError
+from sidecar.authority.signing.peer_objects import PeerState
 from sidecar.cli.check.shared_keys import read_claims
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.peer_queries import ask
@@ -32,6 +31,8 @@ from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import REPORT_INTERVAL_MAX_MS
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
 from sidecar.sync.redis_client import Peer
 
 POLL_S = 0.1
@@ -117,13 +118,13 @@ async def observe(peers: Sequence[Peer], pinned: Trust) -> Observation:
     working = [peer for peer in peers if peer.id in seen.servers]
     now = clock.now().wall
     try:
-        seen.trust = await peer_objects.find_newest_trust(working, pinned, now)
+        seen.trust = await peer_reads.find_newest_trust(working, pinned, now)
         seen.state = await peer_objects.read_state(working, seen.trust, now, 1)
     except TooFewPeersError:
         return seen
     except CeremonyError as error:
         seen.conflict = str(error)
-    results = {peer.id: seen.failures.get(peer.id, peer_objects.OK) for peer in peers}
+    results = {peer.id: seen.failures.get(peer.id, peer_failures.OK) for peer in peers}
     seen.region_problems = await find_region_problems(working, seen.trust, results)
     if seen.state is not None and seen.state.newest is not None:
         seen.policy, seen.routes = await peer_objects.read_policy_and_routes(
@@ -161,9 +162,9 @@ async def _greet(peer: Peer, seen: Observation) -> None:
 
 async def _read_beats(peer: Peer, trust: Trust) -> list[BeatBody]:
     keys = tuple(redis_keys.beat_key(trust.domain, key) for key in trust.keys[Role.BEAT])
-    reply = await peer.read(keys, (), peer_objects.READ_MAX_BYTES, fresh_bytes(8).hex().encode())
+    reply = await peer.read(keys, (), peer_reads.READ_MAX_BYTES, fresh_bytes(8).hex().encode())
     now = clock.now().wall
-    beats = (peer_objects.open_beat(raw, trust, now) for raws in reply.values() for raw in raws)
+    beats = (peer_reads.open_beat(raw, trust, now) for raws in reply.values() for raw in raws)
     return [beat.body for beat in beats if beat is not None]
 
 

@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from sidecar.authority.signing import peer_objects
 from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.output.next_command import format_command
 from sidecar.core.follower import equivocation
@@ -15,6 +14,7 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import Reason
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
 from sidecar.sync.redis_client import Peer
 
 
@@ -26,7 +26,7 @@ async def read_claims(peers: Sequence[Peer], trust: Trust) -> dict[str, list[Cla
     for peer in peers:
         with suppress(PeerError):
             tag = fresh_bytes(8).hex().encode()
-            reply = await peer.read((), tuple(names), peer_objects.READ_MAX_BYTES, tag)
+            reply = await peer.read((), tuple(names), peer_reads.READ_MAX_BYTES, tag)
             for name, key in names.items():
                 found[key] += claim.open_claims(reply[name], trust.domain, publics[key])
     return found

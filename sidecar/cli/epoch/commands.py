@@ -8,7 +8,6 @@ import click
 from click.core import ParameterSource
 
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch import entries
 from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
 from sidecar.cli.epoch.newest import NewestEpoch
@@ -39,6 +38,7 @@ from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, lists_any_entry
 from sidecar.core.rules.profile import BASELINE
+from sidecar.sync.peer_failures import CeremonyError
 
 _Files = tuple[BytesOrDigest, BytesOrDigest, BytesOrDigest]  # policy, routes and profile
 

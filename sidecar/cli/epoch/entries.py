@@ -7,11 +7,12 @@ import click
 from msgspec import UNSET
 
 from sidecar.authority.signing import epoch_plan
-from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, CeremonyError, EpochPlan
+from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
 from sidecar.cli.options.digest_options import RUNTIME_OPTIONS, merge_runtime
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.objects.services import NO_ENTRY
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY, service_route
+from sidecar.sync.peer_failures import CeremonyError
 
 _NOT_FOR_ONE_SERVICE = (
     "life_ms", "activation", "services", "regions", "instances", "tenants", "enforcement",

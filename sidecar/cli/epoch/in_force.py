@@ -2,11 +2,12 @@
 
 from collections.abc import Sequence
 
-from sidecar.authority.signing.epoch_plan import CeremonyError, EpochPlan
+from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 

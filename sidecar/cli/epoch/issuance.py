@@ -23,8 +23,6 @@ from sidecar.authority.signing import (
     object_signer,
     peer_objects,
 )
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.cli.epoch import next_steps, region_checks
 from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.epoch.preparation import Planner, Prepared, Request, prepare
@@ -46,6 +44,8 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK, CeremonyError, advise
 from sidecar.sync.redis_client import Peer
 
 LOOSENED_MAX = 20  # lines below the warning
@@ -234,7 +234,7 @@ async def _sign_and_publish(
         chosen = [peer for peer in peers if peer.id not in prepared.left_out]
         written = {**await peer_objects.publish(chosen, lines), **prepared.left_out}
     results = {peer.id: written[peer.id] for peer in peers}
-    done = await repair_peers(peer_objects.answering(peers, results), trust, clock.now().wall)
+    done = await repair_peers(peer_reads.answering(peers, results), trust, clock.now().wall)
     return _Issued(epoch, raw, need, results, done.results)
 
 
@@ -307,7 +307,7 @@ def _print_issued(
 def _check_not_replaced(options: IssueOptions, trust: Trust, issued: _Issued) -> None:
     # An account that cannot list keys finds the other authority only by what this authority writes.
     async def job(peers: Sequence[Peer]) -> str | None:
-        stored = peer_objects.answering(peers, issued.results)
+        stored = peer_reads.answering(peers, issued.results)
         return await other_deployment.find_replacement(stored, trust)
 
     if text := options.target.run(job):

@@ -11,13 +11,14 @@ from sidecar.authority.signing.epoch_plan import (
     EpochPlan,
     ServiceEntries,
 )
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import PeerState
 from sidecar.authority.signing.service_entries import LostIndexError
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 
@@ -100,14 +101,12 @@ async def read_newest_state(
     """
     now = clock.now().wall
     # Each further read would wait for a silent peer again.
-    _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
-    trust = await peer_objects.find_newest_trust(
-        peer_objects.answering(peers, results), pinned, now
-    )
-    peers = peer_objects.answering(peers, results, trust.body.quorum.r)
+    _, results = await peer_reads.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
+    trust = await peer_reads.find_newest_trust(peer_reads.answering(peers, results), pinned, now)
+    peers = peer_reads.answering(peers, results, trust.body.quorum.r)
     state = await peer_objects.read_state(peers, trust, now, trust.body.quorum.r)
     state = replace(state, results={**results, **state.results})
-    return peer_objects.answering(peers, state.results), trust, state
+    return peer_reads.answering(peers, state.results), trust, state
 
 
 async def read_newest(peers: Sequence[Peer], trust: Trust, state: PeerState) -> NewestEpoch:

@@ -11,7 +11,6 @@ from sidecar import clock
 from sidecar.audit.read.provenance_check import service_of
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.fleet_status import other_deployment
 from sidecar.cli.options.common_options import EXISTING_FOLDER
@@ -30,6 +29,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import FindBlob
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 OLDER_HINT = "for older ones, use --governance with the state folder of an authority"
@@ -160,7 +161,7 @@ async def _read_peers(
     }:
         key = redis_keys.trust_key(trust.domain, named.version)
         # The epoch names its trust document by digest, so no peer has to be trusted.
-        for raw in (await peer_objects.read_unverified(peers, (key,)))[0]:
+        for raw in (await peer_reads.read_unverified(peers, (key,)))[0]:
             with suppress(ProtocolError):
                 document = trust_document.parse(raw, clock.now().wall)
                 documents[document.sha256] = document

@@ -16,13 +16,11 @@ from sidecar.authority.signing import (
     epoch_diff,
     lost_epoch,
     object_signer,
-    peer_objects,
     service_entries,
 )
 from sidecar.authority.signing.epoch_diff import Change
 from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch import dates, region_checks, versions
 from sidecar.cli.epoch.newest import NewestEpoch, read_newest, read_newest_state
 from sidecar.cli.fleet_status import clock_check, other_deployment, reports
@@ -36,6 +34,8 @@ from sidecar.core.rules import enforcement
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY
 from sidecar.explain.policy.loosening import Loosening, list_loosening
 from sidecar.signer import Signer
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 
@@ -101,7 +101,7 @@ async def prepare(
         domains := await other_deployment.describe_other_domains(peers, trust.domain)
     ):
         warnings.append(f"{domains}, whose authorities and sidecars ignore this epoch")
-    beats = await peer_objects.read_beats(peers, trust, reading.fleet)
+    beats = await peer_reads.read_beats(peers, trust, reading.fleet)
     warnings += await _check_lost_epoch(peers, trust, beats, reading.fleet, force=request.force)
     before = await read_newest(peers, trust, state)
     if request.drops_entries and isinstance(before.entries, service_entries.LostIndexError):

@@ -10,13 +10,12 @@ from dataclasses import dataclass, field
 
 from sidecar import clock
 from sidecar.authority.signing import missing_links, regions
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import CANNOT_FOLLOW, REJOIN, group_failures
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.authority.signing.peer_objects import PeerState
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Trust
+from sidecar.sync.peer_failures import CANNOT_FOLLOW, REJOIN, CeremonyError, group_failures
 from sidecar.sync.redis_client import Peer
 
 

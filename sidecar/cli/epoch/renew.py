@@ -5,10 +5,10 @@ from dataclasses import replace
 import click
 
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
 from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.options.common_options import DURATION
+from sidecar.sync.peer_failures import CeremonyError
 
 EXAMPLE = """\b
 Example:

@@ -11,7 +11,6 @@ import click
 
 from sidecar.authority.signing import epoch_diff, object_signer, peer_objects, service_entries
 from sidecar.authority.signing.epoch_plan import EpochPlan, ServiceEntries
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.peer_objects import HISTORY_MAX
 from sidecar.cli.epoch import entries
 from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
@@ -20,6 +19,7 @@ from sidecar.cli.options.common_options import DURATION
 from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Epoch, Predicate
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES
+from sidecar.sync.peer_failures import CeremonyError
 
 EXAMPLE = """\b
 Example:

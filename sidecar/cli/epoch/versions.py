@@ -2,9 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.epoch_plan import CeremonyError, EpochPlan
+from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.core import readable
 from sidecar.core.instant import WallMs
@@ -12,6 +10,9 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.fleet_view.names import list_names
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 
 async def check_readers(
@@ -67,11 +68,11 @@ async def read_authority_builds(
     peers: Sequence[PeerLike], trust: Trust, now: WallMs
 ) -> dict[str, str]:
     """Return the name and the version of each running authority."""
-    builds, beats = {}, await peer_objects.read_beats(peers, trust, now)
+    builds, beats = {}, await peer_reads.read_beats(peers, trust, now)
     newest = {beat.issuer: beat for beat in sorted(beats, key=lambda beat: beat.body.issued_at)}
     for issuer, beat in newest.items():
         key = redis_keys.build_key(trust.domain, issuer)
-        notes, _ = await peer_objects.read_unverified(peers, (key,))
+        notes, _ = await peer_reads.read_unverified(peers, (key,))
         builds[f"authority {issuer[:16]}"] = readable.authority_build(beat.body, notes)
     return builds
 

@@ -13,13 +13,13 @@ from dataclasses import dataclass
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.signing import peer_objects
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
 from sidecar.sync.redis_client import Peer
 
 TOLERANCE_MS = 300_000
@@ -95,10 +95,10 @@ def _compare(source: str, dates: Iterable[int]) -> ClockReading:
 
 async def _beat_dates(peers: Sequence[Peer], trust: Trust) -> set[int]:
     keys = tuple(redis_keys.beat_key(trust.domain, issuer) for issuer in trust.keys[Role.BEAT])
-    raws, _ = await peer_objects.read_unverified(peers, keys)
+    raws, _ = await peer_reads.read_unverified(peers, keys)
     # By a clock that is far ahead, the beat keys would have expired.
     at = WallMs(trust.body.issued_at)
-    return {beat.body.issued_at for raw in raws if (beat := peer_objects.open_beat(raw, trust, at))}
+    return {beat.body.issued_at for raw in raws if (beat := peer_reads.open_beat(raw, trust, at))}
 
 
 async def _report_dates(reader: FleetReader) -> set[int]:

@@ -4,13 +4,13 @@ from collections.abc import Collection, Iterable, Sequence
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import regions
-from sidecar.authority.signing.peer_failures import OK
 from sidecar.cli.output import console
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Quorum
+from sidecar.sync.peer_failures import OK
+from sidecar.sync.peer_reads import PeerLike
 
 SHOWN_MIN = 2_000  # new reports, which take half a second to verify
 SLOW_MS = 1_000

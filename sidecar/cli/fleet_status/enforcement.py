@@ -13,6 +13,7 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import OBSERVED, PARTLY_OBSERVED, UNKNOWN, Enforcement
 from sidecar.fleet_view.instances import Instance
+from sidecar.sync import peer_reads
 from sidecar.sync.redis_client import Peer
 
 EPOCHS_MAX = 16  # different epochs that are read; each pod could report another one
@@ -27,14 +28,14 @@ async def read_enforcement(
     if not digests:
         return {}
     keys = tuple(redis_keys.epoch_key(trust.domain, sha256) for sha256 in digests)
-    raws, results = await peer_objects.read_unverified(peers, keys)
+    raws, results = await peer_reads.read_unverified(peers, keys)
     epochs = {
         sha256: epoch.predicate
         for sha256 in digests
         for raw in raws
         if (epoch := peer_objects.open_linked(raw, sha256))
     }
-    peers = peer_objects.answering(peers, results)
+    peers = peer_reads.answering(peers, results)
     blobs = await named_blobs.fetch_named(peers, trust, [*epochs.values()])
     of_policy = cache(lambda sha256: enforcement.of_policy(blobs.get(sha256)))
     words: dict[str, Enforcement] = {}
@@ -61,7 +62,7 @@ async def read_epoch_warnings(
         return []
     sha256 = max((beat.body.epoch for beat in beats), key=lambda mark: mark.seq).sha256
     key = redis_keys.epoch_key(trust.domain, sha256)
-    raws, _ = await peer_objects.read_unverified(peers, (key,))
+    raws, _ = await peer_reads.read_unverified(peers, (key,))
     for raw in raws:
         if epoch := peer_objects.open_linked(raw, sha256):
             signed = epoch.predicate

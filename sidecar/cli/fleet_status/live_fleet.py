@@ -5,14 +5,14 @@ from collections.abc import Collection, Sequence
 from collections.abc import Set as AbstractSet
 
 from sidecar import clock
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Quorum
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
 from sidecar.fleet_view.names import list_names
+from sidecar.sync.peer_failures import explain_failures
+from sidecar.sync.peer_reads import PeerLike
 
 POLL_S = 0.1
 GAP_ADVICE = "look at the fleet with epochgate status --fleet, or select services with --service"

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.signing.peer_objects import read_unverified
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.fleet_status.clock_check import POLL_S, WATCH_S
 from sidecar.core.objects import beat, epoch
@@ -20,6 +19,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.fleet_view.names import list_names
+from sidecar.sync.peer_reads import read_unverified
 from sidecar.sync.redis_client import Peer
 
 NEXT_STEP = (

@@ -7,9 +7,7 @@ from pathlib import Path
 
 from sidecar import clock
 from sidecar.authority.fleet import SILENT
-from sidecar.authority.signing import peer_objects, regions
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import advise, explain_failures
+from sidecar.authority.signing import regions
 from sidecar.cli.fleet_status.enforcement import read_enforcement, read_epoch_warnings
 from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
 from sidecar.cli.fleet_status.region_problems import find_region_problems
@@ -24,6 +22,8 @@ from sidecar.core.rules.enforcement import Enforcement
 from sidecar.fleet_view import problems
 from sidecar.fleet_view.authorities import add_reported_silence, beats_read
 from sidecar.fleet_view.instances import CONFIRM_MAX_MS, Instance
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, advise, explain_failures
 from sidecar.sync.redis_client import Peer
 from sidecar.telemetry.diagnosis.diagnosis import describe_authority
 
@@ -112,13 +112,13 @@ async def read_overview(
 ) -> Overview:
     """Read the peers until each sidecar and authority has written something new, or is silent."""
     watch = AuthorityWatch()
-    _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(trust.domain),))
-    failed = {peer: result for peer, result in results.items() if result != peer_objects.OK}
-    peers = peer_objects.answering(peers, results)  # a peer that hangs would delay each read
+    _, results = await peer_reads.read_unverified(peers, (redis_keys.head_key(trust.domain),))
+    failed = {peer: result for peer, result in results.items() if result != peer_failures.OK}
+    peers = peer_reads.answering(peers, results)  # a peer that hangs would delay each read
     if not peers:
         return Overview((), watch, failed)
     try:
-        trust = await peer_objects.find_newest_trust(peers, trust, clock.now().wall)
+        trust = await peer_reads.find_newest_trust(peers, trust, clock.now().wall)
     except CeremonyError as error:
         console.print_text(f"warning: {error}", err=True)
     live = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
@@ -150,11 +150,11 @@ async def _read_beats(peers: Sequence[Peer], trust: Trust) -> BeatsRead:
     sent = clock.now()
     issuers = sorted(trust.usable_keys(Role.BEAT, sent.wall))
     keys = tuple(redis_keys.beat_key(trust.domain, issuer) for issuer in issuers)
-    replies = await asyncio.gather(*(peer_objects.read_unverified([one], keys) for one in peers))
+    replies = await asyncio.gather(*(peer_reads.read_unverified([one], keys) for one in peers))
     by_peer: dict[str, Beats] = {
-        peer.id: [beat for raw in raws if (beat := peer_objects.open_beat(raw, trust, sent.wall))]
+        peer.id: [beat for raw in raws if (beat := peer_reads.open_beat(raw, trust, sent.wall))]
         for peer, (raws, results) in zip(peers, replies, strict=True)
-        if results[peer.id] == peer_objects.OK
+        if results[peer.id] == peer_failures.OK
     }
     return beats_read(sent, by_peer, trust)
 

@@ -8,8 +8,7 @@ from dataclasses import dataclass
 
 from msgspec import UNSET
 
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import epoch_impact, peer_objects
+from sidecar.authority.signing import epoch_impact
 from sidecar.authority.signing.epoch_impact import Denial, ReportingFleet
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
 from sidecar.authority.signing.service_entries import changed_services
@@ -20,6 +19,8 @@ from sidecar.core.decision.snapshot import State
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Trust
 from sidecar.fleet_view.names import list_names
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_reads import PeerLike
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +55,7 @@ async def read_preview(
 ) -> Preview:
     """Return the effect of replacing the epoch `before` with `plan`."""
     members = await read_instances(peers, trust, now)
-    beats = await peer_objects.read_beats(peers, trust, now)
+    beats = await peer_reads.read_beats(peers, trust, now)
     interval_ms = min((beat.body.interval_ms for beat in beats), default=0)
     fleet = ReportingFleet(members, interval_ms, trust.body.limits.skew_max_ms)
     denials = epoch_impact.find_denials(plan, fleet)

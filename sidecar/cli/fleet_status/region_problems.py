@@ -6,8 +6,8 @@ from sidecar import clock
 from sidecar.authority import peer_repair
 from sidecar.authority.signing import regions
 from sidecar.authority.signing.missing_links import MissingLinks
-from sidecar.authority.signing.peer_failures import REJOIN, group_failures
 from sidecar.core.objects.trust import Trust
+from sidecar.sync.peer_failures import REJOIN, group_failures
 from sidecar.sync.redis_client import Peer
 
 

@@ -7,14 +7,14 @@ import click
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.issuer_driver import PeerLike
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.output import console
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import explain_failures
+from sidecar.sync.peer_reads import PeerLike
 
 POLL_S = 0.1
 RECENT_MS = 60_000
@@ -37,7 +37,7 @@ async def read_instances(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -
     members = [member for member in members if not reader.has_ended(member, read_at)]
     recent = [member for member in members if member.report.body.sent_at > now - RECENT_MS]
     # A running authority removes old reports. An old date then means that a clock is wrong.
-    if len(recent) < len(members) and await peer_objects.read_beats(peers, trust, now):
+    if len(recent) < len(members) and await peer_reads.read_beats(peers, trust, now):
         return members
     return recent
 

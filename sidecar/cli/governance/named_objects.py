@@ -11,13 +11,13 @@ from pathlib import Path
 from sidecar.authority.archive.named_blobs import list_named
 from sidecar.authority.evidence import trust_chain
 from sidecar.authority.evidence.folder import GovernanceFolder, payload_digest
-from sidecar.authority.signing import peer_objects
 from sidecar.core import canonical
 from sidecar.core.objects import epoch, signers
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
+from sidecar.sync import peer_reads
 from sidecar.sync.redis_client import Peer
 
 # So many of the largest objects fit into one reply of a peer.
@@ -91,7 +91,7 @@ class NamedObjects:
 async def _read(peers: Sequence[Peer], keys: Sequence[str], at_once: int) -> list[bytes]:
     found = []
     for at in range(0, len(keys), at_once):
-        raws, results = await peer_objects.read_unverified(peers, tuple(keys[at : at + at_once]))
-        peers = peer_objects.answering(peers, results)
+        raws, results = await peer_reads.read_unverified(peers, tuple(keys[at : at + at_once]))
+        peers = peer_reads.answering(peers, results)
         found += raws
     return found

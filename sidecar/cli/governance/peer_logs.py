@@ -7,8 +7,7 @@ from dataclasses import dataclass
 
 from sidecar import clock
 from sidecar.authority.governance_peers import GovernancePeers, StoredLog
-from sidecar.authority.signing import peer_objects, trust_floors
-from sidecar.authority.signing.object_signer import CeremonyError
+from sidecar.authority.signing import trust_floors
 from sidecar.cli.governance.verification import LogKeys
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.issuer import governance, governance_history
@@ -16,6 +15,8 @@ from sidecar.core.issuer.governance_history import LogCopy
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.trust import LogHead, Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 
@@ -69,11 +70,11 @@ class PeerLogs:
 
 async def read(peers: Sequence[Peer], pinned: Trust) -> PeerLogs:
     """Read the peers, starting from the trust document on this machine."""
-    _, results = await peer_objects.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
-    answering = [peer for peer in peers if peer in peer_objects.answering(peers, results)]
+    _, results = await peer_reads.read_unverified(peers, (redis_keys.head_key(pinned.domain),))
+    answering = [peer for peer in peers if peer in peer_reads.answering(peers, results)]
     trust = pinned
     with suppress(CeremonyError):  # of two contradictory documents, neither counts
-        trust = await peer_objects.find_newest_trust(answering, pinned, clock.now().wall)
+        trust = await peer_reads.find_newest_trust(answering, pinned, clock.now().wall)
     # The beats come first, because the copies are stored before a beat names them.
     beats = await read_beats(answering, trust)
     copies = GovernancePeers(answering, trust.domain)

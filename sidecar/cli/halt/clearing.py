@@ -10,8 +10,7 @@ from dataclasses import replace
 
 from sidecar import clock
 from sidecar.authority.signing import object_signer, regions
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
-from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.halt import compacting, delivery, old_processes, quarantine
@@ -28,6 +27,7 @@ from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
 from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
+from sidecar.sync.peer_failures import CeremonyError, explain_failures
 from sidecar.sync.redis_client import Peer
 
 

@@ -9,9 +9,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from sidecar import clock
-from sidecar.authority.signing import object_signer, peer_objects, regions
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
-from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing import object_signer, regions
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders, count_orders
 from sidecar.cli.epoch.versions import find_old_readers
 from sidecar.cli.halt import delivery, quarantine
@@ -22,6 +21,8 @@ from sidecar.core import readable
 from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.halt import Order
 from sidecar.signer import Signer
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, explain_failures
 from sidecar.sync.redis_client import Peer
 
 DELETION_S = 5.0  # the longest wait for the next orders to leave a peer
@@ -53,7 +54,7 @@ def compact(
     reach.check("clear", "whose peers keep the replaced orders")
     expected = len(after.orders) + halt.DRILLS_KEPT
     crowded = target.run(
-        lambda peers: _wait_for_deletion(peer_objects.answering(peers, results), found, expected)
+        lambda peers: _wait_for_deletion(peer_reads.answering(peers, results), found, expected)
     )
     if crowded:
         held = ", ".join(f"{peer} holds {count}" for peer, count in crowded.items())
@@ -76,7 +77,7 @@ def compact_if_due(target: PeerTarget, found: PeerOrders, by: str, keys: Sequenc
     except CliError as error:
         console.print_text(f"warning: the peers hold {count} orders; {error.message}", err=True)
         return
-    if peer_objects.OK in results.values():
+    if peer_failures.OK in results.values():
         console.print_text(
             f"The peers held {count} orders, so a compaction now replaces the ended ones. Versions "
             "before 0.4.0 cannot read it.",
@@ -98,7 +99,7 @@ async def _publish(
     known = found.orders.union(found.outdated.orders)
     if known.orders == found.orders.active:
         raise CliError("clear: no halt has ended, so there is nothing to compact", console.BAD_DATA)
-    answering = peer_objects.answering(peers, found.results)
+    answering = peer_reads.answering(peers, found.results)
     too_old = await find_old_readers(answering, trust, [readable.COMPACTIONS], members, now)
     if too_old and not force:
         raise CliError(
@@ -106,7 +107,7 @@ async def _publish(
             "--compact --force, older sidecars deny all requests until they are upgraded",
             console.BAD_DATA,
         )
-    named = (beat.body.halts.seq for beat in await peer_objects.read_beats(answering, trust, now))
+    named = (beat.body.halts.seq for beat in await peer_reads.read_beats(answering, trust, now))
     numbers = (trust.body.floors.halt, *named)
     content = compaction.plan(found.orders, trust.version, numbers, found.outdated)
     try:

@@ -5,9 +5,8 @@ from collections.abc import Mapping, Sequence
 
 from sidecar import clock
 from sidecar.authority.peer_repair import repair_peers
-from sidecar.authority.signing import peer_objects, regions
+from sidecar.authority.signing import regions
 from sidecar.authority.signing.order_delivery import publish_order
-from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.cli.options.peer_options import show_acks
 from sidecar.cli.output import console
@@ -18,6 +17,8 @@ from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerFault
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK, advise
 from sidecar.sync.redis_client import Peer
 
 ID_BYTES = 16
@@ -63,7 +64,7 @@ async def repair_before_clears(
         read: The results of the last read. The command does not wait for silent peers again.
         clears: The clears that are published next.
     """
-    answering = peer_objects.answering(peers, read)
+    answering = peer_reads.answering(peers, read)
     done = await repair_peers(answering, trust, clock.now().wall, clears=clears)
     return {**read, **done.results}
 

@@ -6,12 +6,13 @@ from dataclasses import replace
 from sidecar import clock
 from sidecar.authority.growth import peer_usage
 from sidecar.authority.growth.limits import Limit
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.cli.epoch.versions import find_old_readers
 from sidecar.cli.fleet_status import reports
 from sidecar.core import readable
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 

@@ -11,10 +11,9 @@ import click
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.signing import object_signer, peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
+from sidecar.authority.signing import object_signer
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.order_delivery import publish_order
-from sidecar.authority.signing.peer_failures import explain_failures
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.cli.fleet_status.live_fleet import GAP_ADVICE
@@ -31,6 +30,8 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.fleet_view.names import list_names
 from sidecar.randomness import fresh_bytes
 from sidecar.signer import Signer
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, explain_failures
 from sidecar.sync.redis_client import Peer
 
 ID_BYTES = 16
@@ -94,7 +95,7 @@ async def _run_drill(
     timeout_ms: int,
 ) -> tuple[Quoted, CommandReader, Reach]:
     now = clock.now()
-    trust = await peer_objects.find_newest_trust(peers, pinned, now.wall)
+    trust = await peer_reads.find_newest_trust(peers, pinned, now.wall)
     only = [service] if service else []
     quorum = trust.body.quorum
     watch = CommandReader(peers, trust.domain, only, trust.keys[Role.BEAT], quorum=quorum)
@@ -114,7 +115,7 @@ async def _run_drill(
     loop = asyncio.get_running_loop()
     began_s = loop.time()
     results = await publish_order(peers, trust, order)
-    if peer_objects.OK not in results.values():
+    if peer_failures.OK not in results.values():
         why = explain_failures(results)
         raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
     ends_s = began_s + timeout_ms / 1000

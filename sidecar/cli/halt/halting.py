@@ -15,10 +15,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar import clock
-from sidecar.authority.signing import object_signer, peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
-from sidecar.authority.signing.peer_failures import advise
-from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.authority.signing import object_signer
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.cli.fleet_status import other_deployment, reports
 from sidecar.cli.halt import delivery, known_names, old_processes
 from sidecar.cli.halt.drills import prepare_drill
@@ -36,6 +34,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, advise
 from sidecar.sync.redis_client import Peer
 
 LOOK_UP_S = 1.0  # for the first answer; until a peer answers, none could store the halt either
@@ -129,7 +129,7 @@ async def _look_up(
 
 async def _ask(peer: Peer, pinned: Trust, keys: Sequence[Signer], route: str | None) -> _Answer:
     now = clock.now().wall
-    trust = await peer_objects.find_newest_trust([peer], pinned, now, required=1)
+    trust = await peer_reads.find_newest_trust([peer], pinned, now, required=1)
     problem = _key_problem(trust, keys)
     if problem is not None or route is None:
         return _Answer(trust, 0, problem)
@@ -145,13 +145,13 @@ async def _publish(peers: Sequence[Peer], trust: Trust, order: Order) -> _Outcom
     results = await delivery.deliver(peers, trust, order)
     note = asyncio.get_running_loop().call_later(SLOW_CHECKS_S, _print_stored, order, results)
     try:
-        return await _check(peer_objects.answering(peers, results), trust, order, results)
+        return await _check(peer_reads.answering(peers, results), trust, order, results)
     finally:
         note.cancel()
 
 
 def _print_stored(order: Order, results: dict[str, str]) -> None:
-    if stored := [peer for peer, result in results.items() if result == peer_objects.OK]:
+    if stored := [peer for peer, result in results.items() if result == peer_failures.OK]:
         console.print_text(
             f"The halt {order.body.halt_id} is stored on {', '.join(stored)}. Reading the fleet to "
             "show what it stops; Ctrl-C does not undo the halt.",
@@ -164,7 +164,7 @@ async def _check(
 ) -> _Outcome:
     now = clock.now().wall
     with suppress(CeremonyError):  # two documents contradict each other
-        trust = await peer_objects.find_newest_trust(peers, trust, now)
+        trust = await peer_reads.find_newest_trust(peers, trust, now)
     repaired = await delivery.repair_after_halt(peers, trust, results)
     names = await known_names.read_names(peers, trust, now)
     other = None if names else await other_deployment.describe_other_epoch(peers, trust)
@@ -217,7 +217,7 @@ def _print_effect(
 def _check_accepted(order: Order, outcome: _Outcome) -> None:
     """Check that sidecars accept the published halt, as far as the peers can tell."""
     trust = outcome.trust
-    has_quorum = list(outcome.results.values()).count(peer_objects.OK) >= trust.body.quorum.r
+    has_quorum = list(outcome.results.values()).count(peer_failures.OK) >= trust.body.quorum.r
     if outcome.other_epoch is not None and not has_quorum:
         console.print_text(
             f"warning: halt: sidecars may ignore it: {outcome.other_epoch}", err=True

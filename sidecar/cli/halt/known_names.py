@@ -7,11 +7,8 @@ any model, tool or tenant. So an unknown name of these kinds is only worth a war
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import TooFewPeersError
 from sidecar.cli.halt import invocation_findings
 from sidecar.cli.halt.invocation_findings import ServiceFiles
 from sidecar.cli.output.suggestions import suggest_name
@@ -25,6 +22,9 @@ from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
 from sidecar.core.rules.routes import RouteTableBody
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
+from sidecar.sync.peer_reads import PeerLike
 
 OTHER_SERVICES = "services without an entry"
 
@@ -55,7 +55,7 @@ async def read_names(peers: Sequence[PeerLike], trust: Trust, now: WallMs) -> Kn
         state = await peer_objects.read_state(peers, trust, now, 1, orders=False)
         if state.newest is None:
             return None
-        peers = peer_objects.answering(peers, state.results)
+        peers = peer_reads.answering(peers, state.results)
         rules, table = await peer_objects.read_policy_and_routes(peers, trust, state.newest)
         entries = await service_entries.read_entries(peers, trust, state.newest)
         plan = EpochPlan(rules or b"", table or b"", 0, entries=entries)

@@ -17,7 +17,6 @@ from sidecar.audit_report.stops.coverage import Coverage
 from sidecar.audit_report.stops.section import add_history
 from sidecar.authority.evidence.history import order_signers
 from sidecar.authority.signing import peer_objects, regions
-from sidecar.authority.signing.peer_failures import OK, explain_failures
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
 from sidecar.cli.halt import delivery, stop_output
@@ -35,6 +34,8 @@ from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK, explain_failures
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
@@ -110,7 +111,7 @@ def _coverage_from_peers(target: PeerTarget, found: PeerOrders) -> Coverage:
 
     def find_epoch(sha256: str) -> Predicate | None:
         keys = (redis_keys.epoch_key(trust.domain, sha256),)
-        raws, _ = target.run(lambda peers: peer_objects.read_unverified(answering(peers), keys))
+        raws, _ = target.run(lambda peers: peer_reads.read_unverified(answering(peers), keys))
         epochs = filter(None, (peer_objects.open_linked(raw, sha256) for raw in raws))
         return next((epoch.predicate for epoch in epochs), None)
 
@@ -119,7 +120,7 @@ def _coverage_from_peers(target: PeerTarget, found: PeerOrders) -> Coverage:
         return blobs.get(sha256)
 
     def answering(peers: Sequence[Peer]) -> Sequence[Peer]:
-        return peer_objects.answering(peers, found.results)
+        return peer_reads.answering(peers, found.results)
 
     cached = lru_cache(coverage.FILES_MAX)
     return Coverage(cached(find_epoch), cached(find_blob))
@@ -176,7 +177,7 @@ def _print_compaction(orders: OrderSet, trust: Trust, *, is_void: bool) -> None:
 
 async def _describe_undelivered(peers: Sequence[Peer], found: PeerOrders) -> str | None:
     quorum = found.trust.body.quorum
-    answering = peer_objects.answering(peers, found.results)
+    answering = peer_reads.answering(peers, found.results)
     reader = HoldingsReader(answering, found.trust, clock.now().wall)
     await reader.read_orders()
     for halt in reader.links.orders.active:

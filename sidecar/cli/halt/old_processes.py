@@ -10,14 +10,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from sidecar import clock
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import TooFewPeersError
 from sidecar.cli.epoch import versions
 from sidecar.cli.fleet_status import reports
 from sidecar.core import readable
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
 from sidecar.sync.redis_client import Peer
 
 FIRST_S = 1.0  # for the first answer
@@ -84,7 +83,7 @@ async def _find_answering(peers: Sequence[Peer], pinned: Trust) -> tuple[list[Pe
     async def ask(peer: Peer) -> None:
         with suppress(TooFewPeersError, CeremonyError):
             now = clock.now().wall
-            answers[peer] = await peer_objects.find_newest_trust([peer], pinned, now, required=1)
+            answers[peer] = await peer_reads.find_newest_trust([peer], pinned, now, required=1)
             if len(answers) == 1 and not deadline.expired():
                 deadline.reschedule(asyncio.get_running_loop().time() + OTHERS_S)
 

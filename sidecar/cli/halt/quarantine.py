@@ -23,8 +23,7 @@ from pathlib import Path
 
 from sidecar import clock
 from sidecar.authority.signing import object_signer, peer_objects, regions
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest
-from sidecar.authority.signing.peer_failures import explain_failures
+from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
 from sidecar.cli import evidence as stored_evidence
 from sidecar.cli.fleet_status import reports
@@ -42,6 +41,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import Reason
 from sidecar.fleet_view.names import list_names
 from sidecar.signer import Signer
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError, explain_failures
 from sidecar.sync.redis_client import Peer
 
 CLEARS_MAX = 64  # orders are never deleted, and each sidecar reads all of them
@@ -210,7 +211,7 @@ async def read_fleet(peers: Sequence[Peer], trust: Trust) -> tuple[PeerOrders, l
     """Return all orders, and the sidecars that report."""
     now = clock.now().wall
     found = await read_all_orders(peers, trust, now)
-    answering = peer_objects.answering(peers, found.results)
+    answering = peer_reads.answering(peers, found.results)
     return found, await reports.read_instances(answering, found.trust, now)
 
 

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import click
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.manifests import loader
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.profile import BASELINE
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 PREFIX = "sha256:"
 METAVAR = "FILE|sha256:DIGEST"

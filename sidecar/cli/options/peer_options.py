@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, TypeVar
 import click
 
 from sidecar import clock, saved_text, signer
-from sidecar.authority.signing.peer_failures import OK, TooFewPeersError
 from sidecar.cli.options import port_forward
 from sidecar.cli.options.common_options import FILE
 from sidecar.cli.output import console
@@ -26,6 +25,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.file_kind import FileKind, mismatch
 from sidecar.signer import Signer
+from sidecar.sync.peer_failures import OK, TooFewPeersError
 
 if TYPE_CHECKING:
     from sidecar.sync.redis_client import Peer

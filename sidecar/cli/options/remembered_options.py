@@ -12,13 +12,13 @@ import click
 from sidecar.audit_report.logs import remembered
 from sidecar.audit_report.logs.remembered import PEER_SUFFIX, Remembered, RememberedError
 from sidecar.authority.instances.all_checkpoints import PeerNotes, read_all
-from sidecar.authority.signing import peer_objects
 from sidecar.cli.options.common_options import EXISTING_PATH, FILE
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget
 from sidecar.cli.output import console
 from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers.fault import PeerError
+from sidecar.sync import peer_failures, peer_reads
 from sidecar.sync.redis_client import Peer
 
 
@@ -87,7 +87,7 @@ def peer_checkpoints(config: Path) -> dict[str, bytes]:
 
 
 async def _read_peers(target: PeerTarget, peers: Sequence[Peer]) -> dict[str, bytes]:
-    results = dict.fromkeys((peer.id for peer in peers), peer_objects.OK)
+    results = dict.fromkeys((peer.id for peer in peers), peer_failures.OK)
 
     async def read(peer: Peer) -> PeerNotes | None:
         try:
@@ -98,8 +98,8 @@ async def _read_peers(target: PeerTarget, peers: Sequence[Peer]) -> dict[str, by
 
     replies = await asyncio.gather(*map(read, peers))
     try:
-        peer_objects.answering(peers, results, target.trust.body.quorum.r)
-    except peer_objects.TooFewPeersError as error:
+        peer_reads.answering(peers, results, target.trust.body.quorum.r)
+    except peer_failures.TooFewPeersError as error:
         problem = f"--config: cannot read the checkpoints that the peers remember: {error}"
         raise CliError(problem, UNAVAILABLE) from None
     files: dict[str, bytes] = {}

@@ -4,11 +4,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from sidecar.authority.signing import regions
-from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
 from sidecar.core.objects.trust import Quorum
+from sidecar.sync.peer_failures import OK, advise
 
 REPAIR = ("peers", "repair")
 

@@ -9,8 +9,6 @@ from pathlib import Path
 import click
 
 from sidecar import clock
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions
@@ -26,6 +24,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.fleet_view.names import list_names
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import REPLY_BYTES, Peer
 
 EXAMPLES = """\b
@@ -153,9 +153,9 @@ async def _edit(
     """Check that the change harms no running process, and make it in the unsaved files."""
     console.show_progress("reading the fleet ...")
     now = clock.now().wall
-    _, results = await peer_objects.read_unverified(reached, (redis_keys.head_key(pinned.domain),))
-    working = peer_objects.answering(reached, results, pinned.body.quorum.r)
-    trust = await peer_objects.find_newest_trust(working, pinned, now)
+    _, results = await peer_reads.read_unverified(reached, (redis_keys.head_key(pinned.domain),))
+    working = peer_reads.answering(reached, results, pinned.body.quorum.r)
+    trust = await peer_reads.find_newest_trust(working, pinned, now)
     if request.added and (old := await fleet_use.old_authorities(working, trust)):
         raise CeremonyError(
             f"authorities before version {fleet_use.SERVICE_ACCOUNTS.since} do not see sidecars "

@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 
 from sidecar import clock
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.signing import peer_objects
 from sidecar.core import readable
 from sidecar.core.decision import report_counters
 from sidecar.core.issuer.fleet import is_newer
@@ -17,6 +16,7 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
 from sidecar.sync.redis_client import Peer
 
 WATCH_MAX_MS = 5000
@@ -41,12 +41,12 @@ class SharedUse:
 
 async def old_authorities(peers: Sequence[Peer], trust: Trust) -> list[str]:
     """Return the running authorities that would not see sidecars with the account of a service."""
-    beats = await peer_objects.read_beats(peers, trust, clock.now().wall)
+    beats = await peer_reads.read_beats(peers, trust, clock.now().wall)
     newest = {beat.body.issuer: beat.body for beat in sorted(beats, key=lambda b: b.body.issued_at)}
     found = []
     for issuer, body in newest.items():
         key = redis_keys.build_key(trust.domain, issuer)
-        notes, _ = await peer_objects.read_unverified(peers, (key,))
+        notes, _ = await peer_reads.read_unverified(peers, (key,))
         build = readable.authority_build(body, notes)
         if not readable.can_read(build, SERVICE_ACCOUNTS):
             found.append(f"{issuer[:16]} (version {build[:32]})")

@@ -8,11 +8,11 @@ from sidecar import clock
 from sidecar.authority.peer_repair import Repair, repair_peers
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.missing_links import MissingLinks
-from sidecar.authority.signing.peer_failures import OK, explain_failures
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
+from sidecar.sync.peer_failures import OK, explain_failures
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b

@@ -14,9 +14,7 @@ import click
 from sidecar import clock
 from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import peer_objects, service_entries
-from sidecar.authority.signing.object_signer import CeremonyError, list_removals
-from sidecar.authority.signing.peer_failures import advise
-from sidecar.authority.signing.peer_objects import TooFewPeersError
+from sidecar.authority.signing.object_signer import list_removals
 from sidecar.cli.epoch import entries
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.fleet_status.preview import Preview, print_preview, read_preview
@@ -33,6 +31,8 @@ from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, advise
 from sidecar.sync.redis_client import Peer
 
 EXAMPLE = """\b
@@ -65,12 +65,12 @@ def publish(
     to = options.resolve()
 
     async def job(peers: Sequence[Peer]) -> tuple[Trust, dict[str, str], list[str], Preview | None]:
-        under = await peer_objects.find_newest_trust(peers, to.trust, clock.now().wall)
+        under = await peer_reads.find_newest_trust(peers, to.trust, clock.now().wall)
         if problem := await peer_usage.check_room(peers, under, limits.USED_BY_BLOBS):
             raise CeremonyError(f"nothing was published: {problem}")
         lines = peer_objects.blob_commands(under, [raw for _, _, raw in built])
         results = await peer_objects.publish(peers, lines)
-        stored, by_kind = peer_objects.answering(peers, results), {k: raw for _, k, raw in built}
+        stored, by_kind = peer_reads.answering(peers, results), {k: raw for _, k, raw in built}
         return under, results, *await _look_ahead(stored, under, by_kind, for_service)
 
     try:

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from sidecar import clock, file_kind
-from sidecar.authority.signing.object_signer import CeremonyError, TrustPlan, make_trust
+from sidecar.authority.signing.object_signer import TrustPlan, make_trust
 from sidecar.authority.signing.trust_draft import Draft, check, open_complete, root_signers, tallies
 from sidecar.cli.options.common_options import DURATION, FILE, Word, output_option
 from sidecar.cli.options.peer_options import load_trust
@@ -25,6 +25,7 @@ from sidecar.core.objects.signers import signed_by
 from sidecar.core.objects.trust import Limits, Role, Trust
 from sidecar.file_kind import FileKind
 from sidecar.signer import FileSigner
+from sidecar.sync.peer_failures import CeremonyError
 
 FILE_NAME = "trust.json"
 

@@ -20,7 +20,7 @@ import msgspec
 from sidecar import atomic_file, clock, file_kind, saved_text
 from sidecar.authority.signing import trust_draft, trust_edits
 from sidecar.authority.signing import trust_floors as floor
-from sidecar.authority.signing.object_signer import CeremonyError, open_epoch
+from sidecar.authority.signing.object_signer import open_epoch
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust
@@ -34,6 +34,7 @@ from sidecar.cli.trust.preview import Preview
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Mark, Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError
+from sidecar.sync.peer_failures import CeremonyError
 
 F = TypeVar("F", bound=Callable[..., object])
 Edit = Callable[[TrustBody, WallMs], TrustBody]

@@ -6,7 +6,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar import clock
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import (
     peer_objects,
     peer_orders,
@@ -15,9 +14,6 @@ from sidecar.authority.signing import (
     trust_floors,
 )
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import explain_failures
-from sidecar.authority.signing.peer_objects import TooFewPeersError
 from sidecar.authority.signing.trust_floors import FleetState
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.fleet_status.clock_check import ClockReading, measure_clock
@@ -32,6 +28,9 @@ from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, profile
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.profile import Profile
+from sidecar.sync import peer_failures, peer_reads
+from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, explain_failures
+from sidecar.sync.peer_reads import PeerLike
 from sidecar.sync.redis_client import Peer
 
 KEY_CHANGE_S = 1.5  # an authority takes a new key file within this time
@@ -80,9 +79,9 @@ async def read_chain_and_results(
     while True:
         version = chain[-1].version + 1
         key = redis_keys.trust_key(pinned.domain, version)
-        raws, last = await peer_objects.read_unverified(peers, (key,))
+        raws, last = await peer_reads.read_unverified(peers, (key,))
         results |= last
-        peers = peer_objects.answering(peers, results)
+        peers = peer_reads.answering(peers, results)
         found: dict[str, Trust] = {}
         for raw in raws:
             with suppress(ProtocolError):  # sidecars ignore an invalid document as well
@@ -102,7 +101,7 @@ async def read_chain_and_results(
 async def is_published(peers: Sequence[PeerLike], document: Trust) -> bool:
     """Return whether a peer holds this document."""
     key = redis_keys.trust_key(document.domain, document.version)
-    return document.raw in (await peer_objects.read_unverified(peers, (key,)))[0]
+    return document.raw in (await peer_reads.read_unverified(peers, (key,)))[0]
 
 
 async def read_view(peers: Sequence[Peer], current: Trust, after: Trust) -> FleetView:
@@ -116,7 +115,7 @@ async def read_view(peers: Sequence[Peer], current: Trust, after: Trust) -> Flee
     if found.answered < (need := current.body.quorum.r):
         why = explain_failures(found.results)
         raise TooFewPeersError(f"{found.answered} of {need} needed peers answered {why}")
-    peers = [peer for peer in peers if found.results[peer.id] == peer_objects.OK]
+    peers = [peer for peer in peers if found.results[peer.id] == peer_failures.OK]
     beats = await _read_settled_beats(peers, current, after)
     now = clock.now().wall
     state = await trust_floors.read_fleet_state(peers, current, now)
@@ -162,7 +161,7 @@ async def _read_settled_beats(peers: Sequence[Peer], current: Trust, after: Trus
     started_s = loop.time()
     seen: set[str] = set()
     while True:
-        beats = await peer_objects.read_beats(peers, current, clock.now().wall)
+        beats = await peer_reads.read_beats(peers, current, clock.now().wall)
         leaving = {beat.sha256 for beat in beats if beat.issuer not in staying}
         waited_s = loop.time() - started_s
         still_signs = bool(seen) and waited_s > KEY_CHANGE_S and not leaving <= seen

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sidecar import clock
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.fleet_status.reports import count_instances
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import console, questions
@@ -14,6 +13,7 @@ from sidecar.cli.trust import fleet_view
 from sidecar.cli.trust.effects import Change, Effect, list_effects
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.fleet_view.names import list_names
+from sidecar.sync.peer_failures import CeremonyError
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,12 +6,13 @@
 from collections.abc import Mapping, Sequence
 
 from sidecar import clock
-from sidecar.authority.signing import missing_links, peer_objects, regions
-from sidecar.authority.signing.peer_failures import REJOIN, group_failures
+from sidecar.authority.signing import missing_links, regions
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.cli.output import console
 from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Trust
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import REJOIN, group_failures
 from sidecar.sync.redis_client import Peer
 
 
@@ -33,7 +34,7 @@ async def check_regions(
     quorum = max(current.body.quorum, last.body.quorum, key=lambda one: one.n)
     if not regions.has_several(peers, quorum):
         return
-    reader = HoldingsReader(peer_objects.answering(peers, read), current, clock.now().wall)
+    reader = HoldingsReader(peer_reads.answering(peers, read), current, clock.now().wall)
     await reader.read_trusts()
     forks = {
         peer: obstacle

@@ -14,8 +14,6 @@ from click.core import ParameterSource
 from sidecar import atomic_file, clock
 from sidecar.authority.peer_repair import repair_peers
 from sidecar.authority.signing import peer_objects, trust_draft
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_failures import OK, advise
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import (
@@ -46,6 +44,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.signer import Signer
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK, CeremonyError, advise
 from sidecar.sync.redis_client import Peer
 
 SIGN_EXAMPLE = """\b
@@ -256,7 +256,7 @@ def _deliver(
 
     async def job(peers: Sequence[Peer]) -> tuple[dict[str, str], Mapping[str, str]]:
         results = await peer_objects.publish(peers, _write_commands(chain))
-        stored = peer_objects.answering(peers, results)
+        stored = peer_reads.answering(peers, results)
         return results, (await repair_peers(stored, last, clock.now().wall)).results
 
     results, repaired = target.run(job)

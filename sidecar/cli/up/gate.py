@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from sidecar import clock
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.values import Values
 from sidecar.cli.http_client import local_url
@@ -29,6 +28,7 @@ from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.instant import boot_after, ms_until
 from sidecar.signer import Signer
+from sidecar.sync.peer_failures import CeremonyError
 
 OPEN_MS = 20_000  # after this time, the command reports why the gate is still closed
 WATCH_S = 0.25

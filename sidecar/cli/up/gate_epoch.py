@@ -10,12 +10,13 @@ from dataclasses import dataclass, replace
 
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.epoch_plan import FIRST_LIFE_MS, EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.epoch.newest import NewestEpoch, find_newest
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.signer import Signer
+from sidecar.sync import peer_failures
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 RESTORE_S = 20
@@ -114,7 +115,7 @@ async def _sign(
     epoch, raw = object_signer.make_epoch(plan, before.trust, before.epoch, keys, before.now)
     commands = peer_objects.epoch_commands(before.trust, epoch, raw, plan.blobs)
     results = await peer_objects.publish(peers, commands)
-    if list(results.values()).count(peer_objects.OK) < before.trust.body.quorum.w:
+    if list(results.values()).count(peer_failures.OK) < before.trust.body.quorum.w:
         answers = ", ".join(f"{peer}: {result}" for peer, result in results.items())
         raise CeremonyError(f"too few peers stored epoch {epoch.seq} ({answers})")
     return GateEpoch(epoch, plan, is_new=True)

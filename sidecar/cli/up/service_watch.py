@@ -10,7 +10,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.local_fleet import processes
 from sidecar.cli.manifests import loader
 from sidecar.cli.output import console
@@ -26,6 +25,7 @@ from sidecar.config import units
 from sidecar.config.traffic import Address
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
+from sidecar.sync.peer_failures import CeremonyError
 
 POLL_S = 10  # each request adds a line to the log of the service
 RETRY_S = 1  # while the service does not answer

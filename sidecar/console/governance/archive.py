@@ -9,9 +9,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar.authority.archive import named_blobs
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing import epoch_diff, peer_objects, service_entries
-from sidecar.authority.signing.epoch_plan import NO_ENTRIES, CeremonyError, EpochPlan
+from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan
 from sidecar.console.peer_view import View
 from sidecar.console.server.answers import ApiError
 from sidecar.core import canonical, envelope
@@ -23,6 +22,9 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.enforcement import UNKNOWN, Enforcement, of_epoch
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import CeremonyError
+from sidecar.sync.peer_reads import PeerLike
 
 DAMAGED = 502  # the status if the peers have other bytes than the digest names
 
@@ -59,7 +61,7 @@ class Archive:
         """Read the documents before the one in `trust.file`, as far back as the peers have them."""
         while (oldest := self.documents[0]).version > 1:
             key = redis_keys.trust_key(oldest.domain, oldest.version - 1)
-            for raw in (await peer_objects.read_unverified(self._peers, (key,)))[0]:
+            for raw in (await peer_reads.read_unverified(self._peers, (key,)))[0]:
                 with suppress(ProtocolError):
                     document = trust_document.parse(raw, now)
                     document.open_successor(oldest.raw, now)
@@ -159,8 +161,8 @@ class Archive:
         return len(envelope.signed_by(envelope.parse(stored.raw, epochs.MAX_BYTES), keys))
 
     async def _read(self, key: str, what: str) -> list[bytes]:
-        raws, results = await peer_objects.read_unverified(self._peers, (key,))
-        if not peer_objects.answering(self._peers, results):
+        raws, results = await peer_reads.read_unverified(self._peers, (key,))
+        if not peer_reads.answering(self._peers, results):
             raise ApiError(503, f"No peer answers, so the console cannot read {what}.")
         if not raws:
             raise ApiError(404, f"No peer has {what}.")

@@ -9,9 +9,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from sidecar.authority.issuer_driver import PeerLike
 from sidecar.authority.signing.object_signer import open_epoch
-from sidecar.authority.signing.peer_objects import READ_MAX_BYTES
 from sidecar.core import envelope
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import beat, epoch, halt
@@ -19,6 +17,7 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.sync.peer_reads import READ_MAX_BYTES, PeerLike
 
 _Object = tuple[str, bytes]  # its kind and its unverified bytes
 

@@ -7,7 +7,7 @@ from sidecar.config.sections import Address, Proxy, SidecarConfig, UnixAddress
 from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND
 from sidecar.processes.parts.fence_key import fence_key
 from sidecar.processes.parts.shutdown import port_error
-from sidecar.proxy.listener import open_sockets
+from sidecar.telemetry.sockets import open_sockets
 
 
 class SharedPorts:

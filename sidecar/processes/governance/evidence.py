@@ -12,9 +12,10 @@ from sidecar.authority.evidence.envelope_keeper import EnvelopeKeeper
 from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.authority.instances.keeper import LAST_WRITE_S, InstanceKeeper, Keys
 from sidecar.authority.instances.list_folder import ListFolder
-from sidecar.authority.issuer_driver import IssuerDriver, PeerLike
+from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.core.envelope import KeyId, PublicKey
+from sidecar.sync.peer_reads import PeerLike
 from sidecar.telemetry.logs import Log
 
 

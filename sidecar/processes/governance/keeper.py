@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Protocol
 
 from sidecar.authority.governance_peers import GovernancePeers, StoredLog
-from sidecar.authority.issuer_driver import PeerLike, RecordError
+from sidecar.authority.issuer_driver import RecordError
 from sidecar.core.issuer import governance, governance_history
 from sidecar.core.issuer.events import Condition, Entry
 from sidecar.core.issuer.governance import GovernanceTracker
@@ -32,6 +32,7 @@ from sidecar.processes.governance.folder import LocalLog
 from sidecar.processes.parts.governance_log import TILES, WAIT_S, GovernanceLog
 from sidecar.processes.start_error import StartError, system_message
 from sidecar.signer import FileSigner
+from sidecar.sync.peer_reads import PeerLike
 from sidecar.telemetry.logs import Log
 
 FOLLOW_S = 0.5

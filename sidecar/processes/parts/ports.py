@@ -1,57 +1,17 @@
-"""Opens the status port of a process, and the public port of an authority."""
+"""Opens the status port and the public port of a role."""
 
 import socket
 import ssl
-from collections.abc import Mapping
-from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from sidecar import pod_network
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import Loaded
-from sidecar.config.sections import Address, Proxy, SidecarConfig
-from sidecar.processes.reporting.status_server import StatusServer
+from sidecar.config.sections import Address, Proxy
 from sidecar.processes.start_error import StartError, system_message
-from sidecar.proxy.listener import open_sockets
 from sidecar.telemetry import logs
 from sidecar.telemetry.logs import Log
-from sidecar.telemetry.status_port import Routes
+from sidecar.telemetry.sockets import open_sockets
 
 if TYPE_CHECKING:
     from aiohttp import web
-
-
-def add_pod_ports(
-    loaded: Loaded[SidecarConfig], environment: Mapping[str, str]
-) -> Loaded[SidecarConfig]:
-    """Return the configuration with the addresses and ports of the pod, if the gate was injected.
-
-    Raises:
-        ConfigError: A variable of the injector is invalid.
-    """
-    try:
-        pod = pod_network.read(environment)
-    except ValueError as error:
-        raise ConfigError([Problem("", str(error))]) from None
-    if pod is None:
-        return loaded
-    proxy = replace(loaded.config.proxy, pod_addresses=pod.addresses, pod_ports=pod.ports)
-    return replace(loaded, config=replace(loaded.config, proxy=proxy))
-
-
-async def open_status_port(
-    routes: Routes, address: Address, log: Log, pod_addresses: tuple[str, ...]
-) -> StatusServer:
-    """Open the status port of a sidecar, also at the addresses of its pod, and log its address.
-
-    Raises:
-        StartError: the port cannot be opened.
-    """
-    socks = _open(address, "status", pod_addresses)
-    server = StatusServer(routes, socks)
-    await server.start()
-    _log_address(log, "status", address, socks[0])
-    return server
 
 
 async def listen(
@@ -76,13 +36,18 @@ async def listen(
     """
     from sidecar.telemetry import http_server  # noqa: PLC0415 (sidecars do not load aiohttp)
 
-    socks = _open(address, port, ())
+    socks = open_port(address, port, ())
     runner = await http_server.serve(app, socks, tls)
-    _log_address(log, port, address, socks[0])
+    log_address(log, port, address, socks[0])
     return runner
 
 
-def _open(address: Address, port: str, pod_addresses: tuple[str, ...]) -> list[socket.socket]:
+def open_port(address: Address, port: str, pod_addresses: tuple[str, ...]) -> list[socket.socket]:
+    """Return the sockets of the port `spec.listen.<port>`.
+
+    Raises:
+        StartError: the port cannot be opened.
+    """
     settings = Proxy(inbound=address, pod_addresses=pod_addresses, pod_ports=(address.port,))
     try:
         return open_sockets(settings)
@@ -92,6 +57,7 @@ def _open(address: Address, port: str, pod_addresses: tuple[str, ...]) -> list[s
         ) from None
 
 
-def _log_address(log: Log, port: str, address: Address, sock: socket.socket) -> None:
+def log_address(log: Log, port: str, address: Address, sock: socket.socket) -> None:
+    """Log where a port listens. The system may have chosen its number."""
     event = logs.STATUS_LISTENING if port == "status" else logs.PUBLIC_LISTENING
     log.info(event, address=str(Address(address.host, sock.getsockname()[1])))

@@ -44,7 +44,7 @@ class StatusServer:
 
     Args:
         routes: From `status_port.build`.
-        socks: From `listener.open_sockets`.
+        socks: From `sockets.open_sockets`.
     """
 
     def __init__(self, routes: Routes, socks: Sequence[socket.socket]) -> None:

@@ -14,8 +14,6 @@ from contextlib import suppress
 from dataclasses import replace
 
 from sidecar import clock
-from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.report_counters import GateFigures
 from sidecar.core.decision.snapshot import CLOSED
@@ -27,7 +25,9 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.report import NOT_MEASURED, Lifecycle
 from sidecar.core.objects.trust import Trust, TrustRef
 from sidecar.randomness import fresh_bytes
+from sidecar.sync import peer_reads
 from sidecar.sync.follower_driver import NONCE_BYTES, write_to_peers
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 
 _NOT_STARTED = Lifecycle(step=lifecycle.INITIALIZATION, ok=False)
@@ -49,8 +49,8 @@ async def send_reports(
     readers = list(peers.values())
     while True:
         with suppress(CeremonyError):  # two documents with one number: keep the known one
-            trust = await peer_objects.find_newest_trust(readers, trust, clock.now().wall)
-        if beats := await peer_objects.read_beats(readers, trust, clock.now().wall):
+            trust = await peer_reads.find_newest_trust(readers, trust, clock.now().wall)
+        if beats := await peer_reads.read_beats(readers, trust, clock.now().wall):
             newest = max(beats, key=lambda beat: beat.body.issued_at).body
             content = replace(content, trust=newest.trust, known_epoch=newest.epoch)
         content = replace(content, status=_marked(local_status()))

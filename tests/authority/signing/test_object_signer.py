@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.authority.signing.object_signer import CeremonyError, OrderRequest, TrustPlan
+from sidecar.authority.signing.object_signer import OrderRequest, TrustPlan
 from sidecar.core import envelope
 from sidecar.core.objects import epoch
 from sidecar.core.objects import trust as trust_document
@@ -14,6 +14,7 @@ from sidecar.core.objects.trust import Limits, Mark, Quorum, Role, Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.profile import BASELINE
 from sidecar.signer import FileSigner
+from sidecar.sync.peer_failures import CeremonyError
 from tests import builders, rotation
 from tests.builders import NOW
 

@@ -6,8 +6,8 @@ import pytest
 import redis
 
 from sidecar.authority.signing import order_delivery
-from sidecar.authority.signing.peer_failures import OK
 from sidecar.core.peers import redis_keys
+from sidecar.sync.peer_failures import OK
 from sidecar.sync.redis_client import Peer
 from tests import builders
 

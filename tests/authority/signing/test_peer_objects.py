@@ -5,11 +5,11 @@ from collections.abc import AsyncIterator
 import pytest
 
 from sidecar.authority.signing import peer_objects, peer_orders
-from sidecar.authority.signing.object_signer import CeremonyError
-from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync import peer_reads
+from sidecar.sync.peer_failures import OK, CeremonyError, TooFewPeersError
 from sidecar.sync.redis_client import Peer
 from tests import builders, rotation
 from tests.builders import NOW
@@ -154,5 +154,5 @@ async def test_a_long_chain_of_trust_documents_is_followed_in_a_few_reads(
         key = redis_keys.trust_key(trust.domain, newest.version)
         await peer_objects.publish([peers[number % 3]], [("SET", key, newest.raw)])
     monkeypatch.setattr(Peer, "read", lambda *args, read=Peer.read: reads.append(1) or read(*args))
-    assert await peer_objects.find_newest_trust(peers, trust, NOW, 3) == newest
+    assert await peer_reads.find_newest_trust(peers, trust, NOW, 3) == newest
     assert len(reads) <= 5 * len(peers)

@@ -8,7 +8,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sidecar.authority.signing import trust_draft, trust_edits
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.core import canonical
 from sidecar.core.instant import WallMs
@@ -16,6 +15,7 @@ from sidecar.core.objects import beat, trust
 from sidecar.core.objects.trust import Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.signer import FileSigner, sign
+from sidecar.sync.peer_failures import CeremonyError
 from tests import builders
 from tests.builders import DAY_MS, NOW, signers
 

@@ -4,11 +4,11 @@ import msgspec
 import pytest
 
 from sidecar.authority.signing import trust_edits
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.core.envelope import KeyId
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Mark, Role
 from sidecar.signer import FileSigner
+from sidecar.sync.peer_failures import CeremonyError
 from tests import builders
 from tests.builders import DAY_MS, NOW, signer, signers
 

@@ -6,11 +6,11 @@ import msgspec
 import pytest
 
 from sidecar.authority.signing import peer_objects, trust_edits, trust_floors
-from sidecar.authority.signing.peer_objects import OK, TooFewPeersError
 from sidecar.authority.signing.trust_floors import FleetState
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.sync.peer_failures import OK, TooFewPeersError
 from sidecar.sync.redis_client import Peer
 from tests import builders
 from tests.builders import NOW, signer

@@ -6,11 +6,11 @@ import click
 import pytest
 
 from sidecar.authority.signing import peer_objects
-from sidecar.authority.signing.object_signer import CeremonyError
 from sidecar.cli.options import file_or_digest
 from sidecar.cli.options.file_or_digest import ARTEFACT, POLICY, ROUTES
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
+from sidecar.sync.peer_failures import CeremonyError
 from sidecar.sync.redis_client import Peer
 from tests import builders
 from tests.valkey import ValkeyServer

@@ -51,3 +51,7 @@ def _next_step(error: str) -> str:
     if "nothing listens" in error:
         return "start the peers that are down, or correct their addresses"
     return _NEXT_STEPS.get(error.partition(":")[0], "remove the cause and run the command again")
+
+
+class CeremonyError(Exception):
+    """Nothing was signed. The message says why and what to do."""

@@ -1,0 +1,46 @@
+"""Opens the status port of a sidecar, and finds the addresses of its pod."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from sidecar import pod_network
+from sidecar.config.problem import ConfigError, Problem
+from sidecar.config.read import Loaded
+from sidecar.config.sections import Address, SidecarConfig
+from sidecar.processes.parts.ports import log_address, open_port
+from sidecar.processes.reporting.status_server import StatusServer
+from sidecar.telemetry.logs import Log
+from sidecar.telemetry.status_port import Routes
+
+
+def add_pod_ports(
+    loaded: Loaded[SidecarConfig], environment: Mapping[str, str]
+) -> Loaded[SidecarConfig]:
+    """Return the configuration with the addresses and ports of the pod, if the gate was injected.
+
+    Raises:
+        ConfigError: A variable of the injector is invalid.
+    """
+    try:
+        pod = pod_network.read(environment)
+    except ValueError as error:
+        raise ConfigError([Problem("", str(error))]) from None
+    if pod is None:
+        return loaded
+    proxy = replace(loaded.config.proxy, pod_addresses=pod.addresses, pod_ports=pod.ports)
+    return replace(loaded, config=replace(loaded.config, proxy=proxy))
+
+
+async def open_status_port(
+    routes: Routes, address: Address, log: Log, pod_addresses: tuple[str, ...]
+) -> StatusServer:
+    """Open the status port of a sidecar, also at the addresses of its pod, and log its address.
+
+    Raises:
+        StartError: the port cannot be opened.
+    """
+    socks = open_port(address, "status", pod_addresses)
+    server = StatusServer(routes, socks)
+    await server.start()
+    log_address(log, "status", address, socks[0])
+    return server
