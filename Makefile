@@ -27,23 +27,23 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
 # Suites that take minutes: `make campaigns`, not `make test`.
 CAMPAIGNS := tests/chaos tests/decade tests/evidence tests/late tests/latency tests/peers tests/upgrade \
   tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
-  tests/services tests/benchmarks/test_smoke.py tests/drills/test_drills.py \
-  tests/fuzz/test_go_forms.py tests/fuzz/test_go_json.py \
-  tests/fuzz/test_differential.py tests/policies/test_walkthrough.py tests/processes/test_start.py \
-  tests/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
-  tests/simulation/test_simulation.py tests/simulation/test_command.py \
-  tests/secrecy/test_real_processes.py tests/limits/test_growth.py tests/audit_report/stock tests/cli/peers \
+  tests/services tests/system/benchmarks/test_smoke.py tests/system/drills/test_drills.py \
+  tests/system/fuzz/test_go_forms.py tests/system/fuzz/test_go_json.py \
+  tests/system/fuzz/test_differential.py tests/system/policies/test_walkthrough.py tests/runtime/process/test_start.py \
+  tests/gate/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
+  tests/system/simulation/test_simulation.py tests/system/simulation/test_command.py \
+  tests/system/secrecy/test_real_processes.py tests/system/limits/test_growth.py tests/audit_report/stock tests/cli/peers \
   $(foreach one,reasons fleet_reasons scopes,tests/integration/test_$(one).py) \
-  tests/processes/system/test_signals.py tests/processes/test_sidecar_with_workers.py \
-  tests/cli/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
-  tests/integration/test_level_memory.py tests/cli/conformance/checks/test_all_checks.py
+  tests/runtime/process/test_signals.py tests/gate/workers/test_sidecar_with_workers.py \
+  tests/deployment/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
+  tests/system/integration/test_level_memory.py tests/deployment/conformance/checks/test_all_checks.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
 WALKTHROUGHS := tests/walkthroughs
 
 COMPILED := build/compiled
 # Of what is compiled, and of what runs on it.
-COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/http tests/hostile/test_floods.py \
+COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/http tests/system/hostile/test_floods.py \
   $(foreach one,merkle proof tiles,tests/core/log/test_$(one).py) \
   tests/core/decision tests/core/lease tests/core/request tests/core/rules/test_path_patterns.py \
   tests/core/follower
@@ -69,7 +69,7 @@ kubernetes: $(READY) ## install the chart in a real control plane, and run its p
 	@$(PY) -m pytest $(or $(ARGS),tests/kubernetes)
 
 plain: $(READY) ## make deploy/plain from the chart (needs `make programs`)
-	@$(PY) -m tests.kubernetes.chart.plain
+	@$(PY) -m tests.campaigns.kubernetes.chart.plain
 
 image: $(READY) ## build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/image)
@@ -138,7 +138,7 @@ drills: $(READY) ## cause each incident in a real fleet under load, and end it a
 	@$(PY) -m tests.drills $(ARGS)
 
 mutants: $(READY) ## remove a module's conditions one by one; which tests notice (ARGS="sidecar/core/lease/quorum.py")
-	@$(PY) -m tests.mutants $(ARGS)
+	@$(PY) -m tools.mutants $(ARGS)
 
 breakages: $(READY) ## break copies of the product; the conformance checks must notice (ARGS=--subtle)
 	@$(PY) -m tests.conformance.breakages $(ARGS)
@@ -153,13 +153,13 @@ fuzz: $(VENV)/.fuzzer ## fuzz the decoders, guided by coverage (TARGET=request S
 	@$(PY) -m tests.fuzz --seconds $(or $(SECONDS),60) $(if $(KEEP),--keep) $(TARGET)
 
 fuzz-differential: $(READY) ## mutated requests through the proxy, read by other servers (SECONDS=60 SEED=1)
-	@$(PY) -m tests.fuzz.differential --seconds $(or $(SECONDS),60) $(if $(SEED),--seed $(SEED))
+	@$(PY) -m tests.system.fuzz.differential --seconds $(or $(SECONDS),60) $(if $(SEED),--seed $(SEED))
 
 docs: $(READY) ## make the reference pages, runbooks and dashboards from the code
-	@$(PY) -m tests.reference
+	@$(PY) -m tools.reference
 
 policies: $(READY) ## compile the expressions of policies/ into the package, after you changed one
-	@$(PY) -m tests.policies.precompile
+	@$(PY) -m tools.precompile
 
 latency: $(READY) ## compare the latency of the gate with that of the merge base (ARGS="--base COMMIT")
 	@$(PY) -m benchmarks.latency $(ARGS)
@@ -178,7 +178,7 @@ lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
 	@grep -c '==' requirements.lock requirements-dev.lock requirements-build.lock requirements-fuzz.lock
 
 programs: $(READY) ## install Kubernetes, Helm, proxies and image tools for the tests (needs micromamba)
-	@$(PROGRESS) $(PY) -m tests.programs
+	@$(PROGRESS) $(PY) -m tests.support.programs
 
 venv: $(READY) ## make the environment and nothing else
 

@@ -19,7 +19,6 @@ import click
 
 from benchmarks import decide, figures, machine, request
 from benchmarks.figures import Round
-from sidecar import clock, signer
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import prover, query, verifier
 from sidecar.audit.write.journal import Journal
@@ -30,8 +29,9 @@ from sidecar.core.log import checkpoint
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.log.note import NoteKey
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
 
 T = TypeVar("T")
 

@@ -27,8 +27,8 @@ from sidecar.core import canonical
 from sidecar.core.log.record import MODEL_ANNOTATION, EpochRef
 from sidecar.core.reason import Reason
 from tests.audit_report.builders import Authority
-from tests.builders import DOMAIN, NOW
 from tests.console.records import DENIED_SHARE, SERVICES, SUBJECTS, LogWriter
+from tests.support.builders import DOMAIN, NOW
 
 LOGS = 20
 SPAN_MS = 12 * 3_600_000

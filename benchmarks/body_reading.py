@@ -17,10 +17,10 @@ import timeit
 from pathlib import Path
 
 from benchmarks import instructions, request
-from sidecar.cli.manifests.loader import load_policy
 from sidecar.core import canonical
 from sidecar.core.rules import policy
-from sidecar.proxy.request_body import TURN_BYTES
+from sidecar.gate.proxy.request_body import TURN_BYTES
+from sidecar.policy.manifests.loader import load_policy
 
 ROOT = Path(__file__).parent.parent
 POLICIES = ("litellm", "openai", "vllm")

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from benchmarks import envoy_config, machine, request
 from benchmarks.single_sidecar import SingleSidecar
-from sidecar.cli.local_fleet.processes import HOST, Process, free_ports, listens
-from sidecar.installation import install_command
+from sidecar.deployment.local_fleet.processes import HOST, Process, free_ports, listens
+from sidecar.runtime.host.installation import install_command
 
 WORKERS = 1
 VERSION = re.compile(r"(?:[ /])(\d+\.\d+\.\d+[^ /\n]*)")

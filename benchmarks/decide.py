@@ -13,7 +13,6 @@ from pathlib import Path
 import click
 
 from benchmarks import figures, machine, request
-from sidecar import clock, signer
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
 from sidecar.authority.signing import object_signer
@@ -31,11 +30,12 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
-from sidecar.telemetry import logs
-from sidecar.telemetry.metrics import Metrics
-from sidecar.telemetry.observer import Observer
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.metrics import Metrics
+from sidecar.runtime.telemetry.observer import Observer
 
 RULES = (1, 10, 32, 1_000, 10_000)
 ASKING_RULES = (10, 32, 10_000)  # with an expression of five clauses

@@ -19,7 +19,7 @@ from benchmarks.contestants import Contestant, Envoy, Epochgate, Shape
 from benchmarks.figures import percentile_name
 from benchmarks.load import Load
 from benchmarks.rounds import Bench, Run
-from sidecar.cli.local_fleet.processes import HOST, free_ports
+from sidecar.deployment.local_fleet.processes import HOST, free_ports
 
 EXAMPLES = Path(__file__).resolve().parent.parent / "deploy" / "proxies" / "envoy"
 CONNECTIONS = 16

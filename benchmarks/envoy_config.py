@@ -1,6 +1,6 @@
 """The configuration of Envoy: one listener, one upstream, and optionally ext_authz."""
 
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.processes import HOST
 
 
 def config(port: int, upstream: int, authz: int, *, asks: bool) -> dict[str, object]:

@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from benchmarks import request_path
-from tests.upgrade.releases import CURRENT, FIRST, released
+from tests.campaigns.upgrade.releases import CURRENT, FIRST, released
 
 FEW, MANY = 200, 1200
 KINDS = ("permit", "deny")

@@ -21,10 +21,10 @@ from sidecar.cli.bench.client import Client, Side, Usage
 from sidecar.cli.bench.comparison import CPU_ROW, Comparison, compare
 from sidecar.cli.bench.load import Schedule
 from sidecar.cli.bench.workload import CHAT_PATH, Workload, chat_body
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.processes import Process
 from sidecar.cli.status import fetch_state
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.deployment.local_fleet.processes import Process
 
 ROOT = Path(__file__).resolve().parents[1]
 SCHEDULE = Schedule(rate=20, pairs=16, turn_ms=2500)

@@ -18,15 +18,15 @@ import click
 
 from benchmarks import audit_report, figures, machine
 from benchmarks.progress import Progress
+from sidecar import terminal
 from sidecar.cli import main as command_line
-from sidecar.cli.output import console
 from sidecar.core.objects.trust import Role
 from tests.cli.fleet import make_fleet
 from tests.cli.written import ROUTES
-from tests.limits import policies
-from tests.limits.excess import EXCESSES, TIMES
-from tests.paths import ROOT
-from tests.valkey import ValkeyServer
+from tests.support.paths import ROOT
+from tests.support.valkey import ValkeyServer
+from tests.system.limits import policies
+from tests.system.limits.excess import EXCESSES, TIMES
 
 PEERS = 3
 REFUSAL_S, GROWTH_S = 0.5, 1.3  # what one step is expected to take
@@ -135,7 +135,7 @@ class _Workspace:
             try:
                 command_line.main(words + (self._peers if words[0] == "epoch" else []))
             except SystemExit as ended:
-                if ended.code not in (console.OK, console.DIFFERENT):
+                if ended.code not in (terminal.OK, terminal.DIFFERENT):
                     output.seek(0)
                     raise click.ClickException(f"{title}: {output.read()[-500:]}") from None
             return time.process_time() - began_s

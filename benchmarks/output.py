@@ -4,22 +4,22 @@ from typing import Any
 
 import click
 
-from sidecar.cli.output import console
+from sidecar import terminal
 
 
 def show(document: dict[str, Any], form: str) -> None:
     """Print a result as JSON, or as tables of its figures and its targets."""
     if form == "json":
-        console.print_json(document)
+        terminal.print_json(document)
         return
     keys = ("median", "min", "max") if len(document["rounds"]) > 1 else ("median",)
     rows = [
         (name, *(f"{values[key]:,.2f}" for key in keys))
         for name, values in document["summary"].items()
     ]
-    console.table(("figure", *(keys if len(keys) > 1 else ["value"])), rows)
+    terminal.table(("figure", *(keys if len(keys) > 1 else ["value"])), rows)
     click.echo()
-    console.table(
+    terminal.table(
         ("target", "figure", "limit", "stretch", "measured", ""),
         [
             (target["number"], target["what"], target["limit"], target["stretch"],

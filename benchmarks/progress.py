@@ -2,7 +2,7 @@
 
 import click
 
-from sidecar import clock
+from sidecar.runtime.host import clock
 
 NS_PER_S = 1_000_000_000
 MINUTE_S = 60

@@ -14,10 +14,10 @@ import tempfile
 from pathlib import Path
 
 from benchmarks import decide, request
-from sidecar import clock
-from sidecar.config import sections
 from sidecar.core.decision.gate import Gate
-from sidecar.proxy.server import Server
+from sidecar.gate.proxy.server import Server
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock
 
 ANSWER = b"HTTP/1.1 200 OK\r\ncontent-type: application/json\r\ncontent-length: %d\r\n\r\n%b" % (
     len(request.ANSWER),

@@ -18,8 +18,8 @@ from benchmarks import figures, load, machine, usage
 from benchmarks.contestants import ALL, Contestant, Nginx, Service, Shape
 from benchmarks.load import LoadError, Served
 from benchmarks.progress import Progress
-from sidecar.cli.local_fleet.processes import free_ports
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.local_fleet.processes import free_ports
+from sidecar.terminal import CliError
 
 OURS = "epochgate"
 SETTLE_S = 0.5

@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 
 from benchmarks import figures, machine
-from tests.simulation.run import run as simulate
+from tests.system.simulation.run import run as simulate
 
 FIRST_SEED = 1000
 FACTOR = "virtual seconds per CPU second"

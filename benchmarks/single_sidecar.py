@@ -9,11 +9,11 @@ import json
 from pathlib import Path
 
 from benchmarks import request
-from sidecar import clock
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet
-from sidecar.cli.local_fleet.processes import HOST, epochgate
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet
+from sidecar.deployment.local_fleet.processes import HOST, epochgate
+from sidecar.runtime.host import clock
 
 RULES = 32
 PERMITTED = 200

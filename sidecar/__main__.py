@@ -21,7 +21,7 @@ _STANDARD_ERROR = 2
 def end_on_signals() -> None:
     """Until the process has started: end at SIGTERM, SIGINT and SIGQUIT, ignore the others.
 
-    Nothing is served yet, so there is nothing to wait for. `sidecar/processes/system/signals.py`
+    Nothing is served yet, so there is nothing to wait for. `sidecar/runtime/process/signals.py`
     takes over.
     """
     for number in (signal.SIGTERM, signal.SIGINT, signal.SIGQUIT):
@@ -51,17 +51,17 @@ def main() -> None:
     is_role = sys.argv[1:2] == ["run"] and not {"-h", "--help"} & set(sys.argv)
     if is_role:
         end_on_signals()
-    from sidecar.processes.system import core_files  # noqa: PLC0415, after the signals
+    from sidecar.runtime.process import core_files  # noqa: PLC0415, after the signals
 
     core_files.disable()
     os.umask(UMASK)
     if is_role:
         _open_standard_streams()
         if sys.argv[2:3] == ["agent"]:  # it must not pay for asyncio and the configuration
-            from sidecar.processes.agent import run_agent  # noqa: PLC0415
+            from sidecar.kubernetes.agent.run import run_agent  # noqa: PLC0415
 
             sys.exit(run_agent(sys.argv[3:]))
-        from sidecar.processes.run import run_main  # noqa: PLC0415, only the branch taken may import
+        from sidecar.roles import run_main  # noqa: PLC0415, only the branch taken may import
 
         run_main(sys.argv[2:])
     else:

@@ -8,8 +8,8 @@
   supervisor restarts the process, which starts closed.
 * Only `sidecar/processes/` connects parts of all folders and passes randomness to them. It does not
   import the command line; a test checks this.
-* The module of a role is imported when it is run. A worker (`worker.py`) therefore does not load,
-  and pay memory for, what only other roles need.
+* The module of a role is imported when it is run. A worker (`gate/workers/worker.py`) therefore
+  does not load, and pay memory for, what only other roles need.
 """
 
 import argparse
@@ -24,11 +24,11 @@ from pathlib import Path
 
 import uvloop
 
-from sidecar import escape
-from sidecar.config.problem import ConfigError
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import orphan_reaper, signals
-from sidecar.signer import KeyFileError
+from sidecar.core import escape
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.host.signer import KeyFileError
+from sidecar.runtime.process import orphan_reaper, signals
+from sidecar.runtime.process.start_error import StartError
 
 __all__ = ["ROLES", "run", "run_main"]
 

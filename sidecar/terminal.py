@@ -15,7 +15,7 @@ from typing import IO, TYPE_CHECKING, BinaryIO
 
 import click
 
-from sidecar import escape
+from sidecar.core import escape
 
 if TYPE_CHECKING:
     from rich.console import Console

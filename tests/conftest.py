@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
 
 ValkeyMaker = Callable[..., ValkeyServer]
 

@@ -10,8 +10,8 @@ import pytest
 
 from sidecar.cli.main import epochgate
 from sidecar.core.reason import Reason
-from tests import reference, runbook_pages
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tools import reference, runbook_pages
 
 PAGES = sorted(
     path

@@ -9,7 +9,7 @@ import sys
 import click
 import pytest
 
-from sidecar.cli.output.console import (
+from sidecar.terminal import (
     CliError,
     print_document,
     print_json,
@@ -19,9 +19,7 @@ from sidecar.cli.output.console import (
     table,
 )
 
-DRAW = (
-    "from sidecar.cli.output.console import table; table(['id', 'note'], [('r1', '[red]x[/red]')])"
-)
+DRAW = "from sidecar.terminal import table; table(['id', 'note'], [('r1', '[red]x[/red]')])"
 
 
 def on_a_terminal(**environment: str) -> str:

@@ -8,9 +8,8 @@ import json
 
 import yaml
 
-from tests.deploy import chart_schema
-from tests.monitoring import dashboards
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tools import chart_schema, dashboards
 
 DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm"

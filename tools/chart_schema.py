@@ -3,7 +3,7 @@
 The values named `config` take their keys from the schemas of the configuration files.
 """
 
-from sidecar.config.json_schema import schema as schema_of
+from sidecar.runtime.config.json_schema import schema as schema_of
 
 NAME = "^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$"  # of a service, which is also the value of a label
 NUMBER = r"[0-9]+(\.[0-9]+)?"

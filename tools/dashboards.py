@@ -6,7 +6,7 @@ the label matchers of the dashboard's variables, and `$R` for the range of a rat
 
 import json
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "deploy" / "grafana" / "dashboards"
 SOURCE = {"type": "prometheus", "uid": "${datasource}"}

@@ -22,7 +22,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from queue import SimpleQueue
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 LIMIT_S = 300
 FOLDERS = ("sidecar", "tests", "policies", "docs", "deploy")
@@ -73,7 +73,7 @@ def copies(count, scratch) -> Iterator[Path]:
 
 def arguments():
     parser = argparse.ArgumentParser(
-        prog="python -m tests.mutants", description=__doc__,
+        prog="python -m tools.mutants", description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )  # fmt: skip
     parser.add_argument("module", type=Path, help="a file below sidecar/")

@@ -2,9 +2,9 @@
 
 import json
 
-from sidecar.cli.cel import precompiled
-from sidecar.cli.manifests.loader import load_policy
-from tests.paths import ROOT
+from sidecar.policy.cel import precompiled
+from sidecar.policy.manifests.loader import load_policy
+from tests.support.paths import ROOT
 
 POLICIES = [
     path

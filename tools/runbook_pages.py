@@ -5,7 +5,7 @@ import yaml
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.explain import catalog
 from sidecar.explain.alerts import ALERTS
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "docs" / "runbooks"
 RULES = ROOT / "deploy" / "prometheus" / "alerts.yaml"

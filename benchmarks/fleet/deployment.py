@@ -17,16 +17,16 @@ import click
 import trustme
 
 from benchmarks import machine, request, usage
-from sidecar import clock
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
-from sidecar.cli.local_fleet.processes import HOST, Process
-from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.deployment.local_fleet.peer_accounts import PeerAccounts
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from sidecar.deployment.local_fleet.sidecar import Sidecar
+from sidecar.runtime.host import clock
 
 ROOT = Path(__file__).resolve().parents[2]
 DOMAIN = "bench"

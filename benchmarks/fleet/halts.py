@@ -21,16 +21,16 @@ from datetime import datetime
 import click
 
 from benchmarks.fleet.deployment import DOMAIN, ROOT, START_S, Deployment
-from sidecar import clock, signer
 from sidecar.authority.signing import object_signer, peer_objects
 from sidecar.authority.signing.order_delivery import publish_order
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.processes import HOST
-from sidecar.cli.local_fleet.sidecar import Sidecar
-from sidecar.config.sections import PeerAddress
 from sidecar.core.objects.halt import Order
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.sidecar import Sidecar
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.sync.redis_client import Peer
 
 USUAL, NO_HINTS, SILENT_PEER = "halt", "halt without hints", "halt with a silent peer"
 LONG_HISTORY, AFTER_CLEAR = "halt after many orders", "halt soon after a clear"

@@ -15,8 +15,8 @@ from benchmarks import usage
 from benchmarks.fleet import deployment, meter
 from benchmarks.fleet.deployment import Deployment
 from benchmarks.fleet.replay import Replay, TooFastError
-from sidecar.cli.local_fleet import processes
 from sidecar.core.issuer.fleet import INSTANCES_MAX
+from sidecar.deployment.local_fleet import processes
 
 SAMPLE = 200  # pods whose leaves are verified
 SURPLUS = 100

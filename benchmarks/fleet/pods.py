@@ -9,13 +9,13 @@ import msgspec
 
 from benchmarks.fleet.deployment import DOMAIN
 from benchmarks.fleet.recording import Command, kind_written
-from sidecar import clock, signer
 from sidecar.core import canonical
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import name_proof, pod_keys, redis_keys
 from sidecar.core.peers.pod_keys import Kind, PodKeys
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.signer import FileSigner
 
 RECENT_REPORTS, RECENT_NONCES = 8, 32
 _LEAVES = redis_keys.leaves_key(DOMAIN, "").encode()

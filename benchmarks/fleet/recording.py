@@ -13,10 +13,10 @@ from functools import partial
 
 from benchmarks.fleet import deployment
 from benchmarks.fleet.deployment import Deployment
-from sidecar.cli.local_fleet.processes import HOST
-from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.pod_keys import Kind
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.sidecar import Sidecar
 
 STEADY_ROUNDS = 6  # A sidecar asks the three peers in turn for some values.
 EARLY_ROUNDS = 2  # The first rounds after the first permit may still differ from later ones.

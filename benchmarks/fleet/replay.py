@@ -26,12 +26,12 @@ from benchmarks.fleet.pods import Pod, Template
 from benchmarks.fleet.recording import Batch, Command, kind_written
 from benchmarks.fleet.traffic import Line, Script
 from benchmarks.fleet.tree import Tree
-from sidecar import clock
 from sidecar.cli.peers import server_limits
 from sidecar.core.follower.delivery import report_schedule
 from sidecar.core.objects import report
 from sidecar.core.peers.pod_keys import Kind
-from sidecar.sync import resp_commands
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import resp_commands
 
 REPORT_S = (report_schedule.EARLIEST_MS + report_schedule.LATEST_MS) / 2 / 1000  # on average
 LINES = 100  # connections to each peer that the pods share

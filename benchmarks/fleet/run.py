@@ -14,7 +14,7 @@ from benchmarks.fleet import followers, halts, large, meter, references, togethe
 from benchmarks.fleet.deployment import Deployment, Setup, deployed
 from benchmarks.fleet.replay import TooFastError, replaying
 from benchmarks.progress import Progress
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 HALTED = 50  # sidecars that get the halts, if so many run
 SLOWDOWNS = (1, 2, 4)

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 
 import click
 
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.processes import HOST
 
 REPLY_S = 60
 CHECK_S = 0.01

@@ -7,12 +7,12 @@ import click
 
 from benchmarks.fleet.deployment import DOMAIN, START_S, Deployment
 from benchmarks.fleet.pods import Pod
-from sidecar import clock, signer
 from sidecar.core import envelope
 from sidecar.core.objects import beat, fleet_leaves
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
+from sidecar.runtime.host import clock, signer
 
 ATTEMPTS = 20
 

@@ -1,5 +1,5 @@
 # What every cluster gets. Do not apply this file itself: render.sh fills it in.
-# Generated from deploy/helm by `python -m tests.kubernetes.chart.plain`.
+# Generated from deploy/helm by `python -m tests.campaigns.kubernetes.chart.plain`.
 ---
 apiVersion: v1
 kind: Namespace

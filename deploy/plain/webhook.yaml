@@ -1,5 +1,5 @@
 # Injection by a webhook. Do not apply this file itself: render.sh fills it in.
-# Generated from deploy/helm by `python -m tests.kubernetes.chart.plain`.
+# Generated from deploy/helm by `python -m tests.campaigns.kubernetes.chart.plain`.
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

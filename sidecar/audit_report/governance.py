@@ -9,7 +9,6 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import verifier
 from sidecar.audit.read.verifier import JournalFault, VerificationReport
@@ -27,6 +26,7 @@ from sidecar.core.log.record import Record, StateChangeRecord
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import saved_text
 
 Progress = Callable[[int, int], None]
 

@@ -19,12 +19,12 @@ from contextlib import suppress
 from typing import Protocol
 
 from sidecar.authority.issuer_driver import IssuerDriver
-from sidecar.clock import Clock
 from sidecar.core.instant import Now
 from sidecar.core.issuer.events import Condition
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.peers.fault import PeerError
-from sidecar.randomness import fresh_bytes
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.randomness import fresh_bytes
 
 PERIOD_S = 1.0
 RETRY_PERIODS = 60  # for a peer that did not tell its time; its account may lack the permission

@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.issuer.events import Condition, Tell
+from sidecar.runtime.host.clock import Clock
 
 Level = Literal["info", "warning", "error"]
 

@@ -36,9 +36,9 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.pod_keys import NONCE_LIFETIME_MS, REPORT_INTERVAL_MAX_MS
 from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import Reason
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_failures import CANNOT_LIST
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_failures import CANNOT_LIST
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 Row = dict[str, object]
 SILENT = "silent"

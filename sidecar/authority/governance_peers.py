@@ -25,8 +25,8 @@ from sidecar.core.objects.trust import LogHead
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 T = TypeVar("T")
 

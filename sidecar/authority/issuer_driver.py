@@ -23,12 +23,9 @@ from typing import Protocol, assert_never
 
 from msgspec.structs import replace
 
-from sidecar import signer
 from sidecar.authority.full_collections import FullCollections
 from sidecar.authority.peer_lanes import PeerCommand, PeerLanes
 from sidecar.authority.state_file import StateStore
-from sidecar.clock import Clock
-from sidecar.config.sections import AuthorityConfig
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower import events
 from sidecar.core.follower.events import ReadPeer, Store, WakeAfter
@@ -54,9 +51,12 @@ from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import Signer
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.config.sections import AuthorityConfig
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 
 class RecordError(Exception):

@@ -13,11 +13,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import clock, signer
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.core.issuer.events import Condition
 from sidecar.core.objects.trust import Role
-from sidecar.signer import FileSigner, KeyFileError
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.signer import FileSigner, KeyFileError
 
 PERIOD_S = 0.5
 

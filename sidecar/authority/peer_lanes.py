@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from sidecar.core.follower.events import PeerFailed, PeerReplied, ReadPeer
 from sidecar.core.issuer.events import AskPeer, Event, Lane, PeerAnswered, PeerWrote, WritePeer
 from sidecar.core.peers.fault import PeerError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 PeerCommand = ReadPeer | AskPeer | WritePeer
 

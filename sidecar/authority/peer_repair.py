@@ -19,9 +19,9 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CANNOT_FOLLOW, OK, CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CANNOT_FOLLOW, OK, CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 RECENT_EPOCHS = 8  # compared in any case; a peer without beats does not show where its readers are
 EPOCHS_PER_FETCH = 8  # the blobs of these are in memory together

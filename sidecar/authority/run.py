@@ -10,7 +10,7 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock, signer
+from sidecar import __version__
 from sidecar.authority import (
     clock_check,
     conditions,
@@ -23,32 +23,33 @@ from sidecar.authority import (
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
 from sidecar.authority.evidence import download
+from sidecar.authority.governance.authority_witness import open_witness
+from sidecar.authority.governance.evidence import EvidenceKeeper
+from sidecar.authority.governance.keeper import GovernanceKeeper
 from sidecar.authority.growth.watch import GrowthWatch
 from sidecar.authority.instances.keeper import PEER_TIMEOUT_MS
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.authority.peer_lanes import SPARE_LANES
-from sidecar.config import read
-from sidecar.config.sections import AuthorityConfig
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from sidecar.processes.governance.evidence import EvidenceKeeper
-from sidecar.processes.governance.keeper import GovernanceKeeper
-from sidecar.processes.parts.authority_witness import open_witness
-from sidecar.processes.parts.network import open_peers
-from sidecar.processes.parts.ports import listen
-from sidecar.processes.start import begin_start, finish_start
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system.signals import Shutdown
-from sidecar.signer import FileSigner
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.telemetry import authority_metrics, http_server, logs, status_port
-from sidecar.telemetry.certificates import tls_servers
-from sidecar.telemetry.expiry_watch import ExpiryWatch
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import AuthorityConfig
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.network import open_peers
+from sidecar.runtime.process.ports import listen
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start import begin_start, finish_start
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
+from sidecar.runtime.telemetry import authority_metrics, http_server, logs, status_port
+from sidecar.runtime.telemetry.certificates import tls_servers
+from sidecar.runtime.telemetry.expiry_watch import ExpiryWatch
+from sidecar.runtime.telemetry.logs import Log
 
 START_TIMEOUT_MS = 2_000  # for a peer, while no beat waits for it
 

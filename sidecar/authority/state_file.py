@@ -16,12 +16,12 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer import state
 from sidecar.core.issuer.state import State
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import atomic_file
 
 FILE = "authority.json"
 LOCK = "authority.lock"

@@ -25,7 +25,6 @@ from weakref import WeakValueDictionary
 from aiohttp import web
 
 from sidecar.authority.witness_store import AUDIT_LOG, WitnessedLog, WitnessStore, log_digest
-from sidecar.clock import Clock
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.log import cosignature, note, tlog_witness
@@ -33,7 +32,8 @@ from sidecar.core.log.cosignature import Cosignature, WitnessKey
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.tlog_witness import Refusal, Status, Submission
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import Signer
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.signer import Signer
 
 FOLDER = "witness"
 MS_PER_S = 1000

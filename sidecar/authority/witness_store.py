@@ -28,7 +28,6 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import atomic_file
 from sidecar.core import canonical
 from sidecar.core.canonical import Sha256, Strict, Text
 from sidecar.core.envelope import PublicKey
@@ -37,6 +36,7 @@ from sidecar.core.log import checkpoint, note
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import atomic_file
 
 TYPE = "urn:epochgate:witnessed:v1"
 MAX_BYTES = 2 * note.MAX_BYTES
@@ -48,7 +48,7 @@ PACK_LETTERS = 3  # of the digest of a log's name; a million logs make packs of 
 SHARE_FACTOR = 7  # a service may have this many logs for each one that there is still room for
 
 # `core/log/checkpoint.origin` makes these names. The suffixes for several processes are defined in
-# `processes/sidecar_with_workers.py`.
+# `gate/workers/sidecar_with_workers.py`.
 AUDIT_LOG = re.compile(
     r"epochgate/(?P<domain>[^/]+)/(?P<instance>(?P<service>.+)-[0-9a-f]{16})"
     r"(?:-follower|-worker-[0-9]{1,2})?"

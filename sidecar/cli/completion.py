@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 from click.shell_completion import FishComplete, ZshComplete
 
-from sidecar.cli.output import console
+from sidecar import terminal
 
 SHELLS = ("bash", "zsh", "fish")
 
@@ -61,7 +61,7 @@ def completion(shell: str | None, *, install: bool, uninstall: bool) -> None:
     elif uninstall:
         _uninstall(shell)
     else:
-        console.print_document(_script(shell))
+        terminal.print_document(_script(shell))
 
 
 def _script(shell: str) -> str:
@@ -105,7 +105,7 @@ def _install(shell: str) -> None:
         if _loading_line(script) not in before.splitlines(keepends=True):
             with startup.open("ab") as file:
                 file.write((b"" if before[-1:] in b"\n" else b"\n") + _loading_line(script))
-    console.print_text(
+    terminal.print_text(
         f"ok: wrote {script}; {startup or shell} loads it in each new shell",
         f"to undo: epochgate completion {shell} --uninstall",
     )
@@ -119,4 +119,4 @@ def _uninstall(shell: str) -> None:
         kept = [line for line in lines if line != _loading_line(script)]
         if kept != lines:
             startup.write_bytes(b"".join(kept))  # in place, because it is often a link
-    console.print_text(f"ok: completion for {shell} is removed")
+    terminal.print_text(f"ok: completion for {shell} is removed")

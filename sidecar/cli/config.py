@@ -6,20 +6,20 @@ from pathlib import Path
 
 import click
 
-from sidecar import file_kind
+from sidecar import terminal
 from sidecar.cli import named_files
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
-from sidecar.cli.output import console
-from sidecar.cli.output.console import print_json, table
-from sidecar.config.check import against_trust, guarantee
-from sidecar.config.json_schema import schema as json_schema
-from sidecar.config.keys import KINDS
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import Loaded, read_any, read_console, read_log_store
-from sidecar.config.roles.console import ConsoleConfig
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
-from sidecar.file_kind import FileKind
+from sidecar.runtime.config.check import against_trust, guarantee
+from sidecar.runtime.config.json_schema import schema as json_schema
+from sidecar.runtime.config.keys import KINDS
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.read import Loaded, read_any, read_console, read_log_store
+from sidecar.runtime.config.roles.console import ConsoleConfig
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.runtime.host import file_kind
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import print_json, table
 
 EXAMPLES = """\b
 Examples:
@@ -86,12 +86,12 @@ def check(file: Path, trust_file: Path | None, *, offline: bool, strict: bool) -
     if trust is None:
         purpose = "see what it guarantees" if found.trust else "check it against a trust document"
         caveat = ", but see the warnings" if warnings else ""
-        console.print_text(f"ok: {file}{caveat}; use --trust to {purpose}")
+        terminal.print_text(f"ok: {file}{caveat}; use --trust to {purpose}")
         return
-    console.print_text(f"ok: {file}, with trust version {trust.version} of {trust.domain}")
+    terminal.print_text(f"ok: {file}, with trust version {trust.version} of {trust.domain}")
     if isinstance(loaded.config, SidecarConfig):
         for name, value in guarantee(loaded.config, trust).items():
-            console.print_text(f"  {name} = {value}")
+            terminal.print_text(f"  {name} = {value}")
 
 
 def _read(
@@ -112,19 +112,19 @@ def _check_log_store(file: Path, *, strict: bool) -> None:
     if strict and warnings:
         raise ConfigError(warnings)
     _print_problems("warning", warnings)
-    console.print_text(f"ok: {file}{', but see the warnings' if warnings else ''}")
+    terminal.print_text(f"ok: {file}{', but see the warnings' if warnings else ''}")
 
 
 def _read_trust(file: Path) -> Trust:
     try:
         return named_files.read_trust(file)
     except ValueError as error:
-        raise console.CliError(f"--trust: {error}", console.BAD_DATA) from None
+        raise terminal.CliError(f"--trust: {error}", terminal.BAD_DATA) from None
 
 
 def _print_problems(level: str, problems: Iterable[Problem]) -> None:
     for problem in problems:
-        console.print_text(f"{level}: {problem}", err=True)
+        terminal.print_text(f"{level}: {problem}", err=True)
 
 
 @config.command(epilog="\b\nExample:\n  EPOCHGATE_SYNC__POLL=1s epochgate config show sidecar.yaml")

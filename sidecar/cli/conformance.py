@@ -6,11 +6,11 @@ from pathlib import Path
 import click
 import msgspec
 
-from sidecar.cli.conformance import campaign, installation, outcome, target
-from sidecar.cli.conformance.check import Result
-from sidecar.cli.conformance.checks import all_checks
+from sidecar import terminal
 from sidecar.cli.options.common_options import output_option
-from sidecar.cli.output import console
+from sidecar.deployment.conformance import campaign, installation, outcome, target
+from sidecar.deployment.conformance.check import Result
+from sidecar.deployment.conformance.checks import all_checks
 from sidecar.explain.requirement_results import GAP, ItemResult, Run
 from sidecar.explain.requirements import ITEMS
 
@@ -102,13 +102,13 @@ def conformance(
     else:
         results = campaign.run(chosen, folder, keep=keep)
     print_results(run, outcome.rows(results, available, not_demanded), results, output)
-    sys.exit(console.OK if all(result.held for result in results) else console.FAILURE)
+    sys.exit(terminal.OK if all(result.held for result in results) else terminal.FAILURE)
 
 
 def print_items(available: dict[str, list[str]], output: str) -> None:
     """Print each item with the names of its checks."""
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             [
                 {
                     "item": item.id,
@@ -128,13 +128,13 @@ def print_items(available: dict[str, list[str]], output: str) -> None:
          ", ".join(available.get(item.id, ())) or GAP)
         for item in ITEMS
     ]  # fmt: skip
-    console.table(headers, rows)
+    terminal.table(headers, rows)
 
 
 def print_results(run: Run, rows: list[ItemResult], results: list[Result], output: str) -> None:
     """Print the result of each item, and with JSON also of each check."""
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             {
                 "summary": outcome.count_results(rows),
                 "run": msgspec.to_builtins(run),
@@ -152,11 +152,11 @@ def print_results(run: Run, rows: list[ItemResult], results: list[Result], outpu
             }
         )
         return
-    console.print_text()
+    terminal.print_text()
     headers = ("item", "requirement", "mechanism", "seen", "result")
     cells = [
         (row.item, row.requirement, row.mechanism, row.seen, outcome.describe(row)) for row in rows
     ]
-    console.table(headers, cells)
-    console.print_text("", f"{len(rows)} items: {outcome.count_results(rows)}")
-    console.print_text(installation.describe(run))
+    terminal.table(headers, cells)
+    terminal.print_text("", f"{len(rows)} items: {outcome.count_results(rows)}")
+    terminal.print_text(installation.describe(run))

@@ -11,16 +11,16 @@ from pathlib import Path
 import aiohttp
 import click
 
-from sidecar import clock
-from sidecar.cli.demo.claims import Claims
-from sidecar.cli.demo.fleet import DemoFleet, policy_text
-from sidecar.cli.demo.serving import serve_until_interrupted
-from sidecar.cli.demo.stall_watch import StallWatch
-from sidecar.cli.demo.stay import stay
-from sidecar.cli.demo.verdict import BROKEN, HELD, TOO_BUSY, judge
-from sidecar.cli.http_client import curl_command
-from sidecar.cli.local_fleet.fleet import running
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.deployment.demo.claims import Claims
+from sidecar.deployment.demo.fleet import DemoFleet, policy_text
+from sidecar.deployment.demo.serving import serve_until_interrupted
+from sidecar.deployment.demo.stall_watch import StallWatch
+from sidecar.deployment.demo.stay import stay
+from sidecar.deployment.demo.verdict import BROKEN, HELD, TOO_BUSY, judge
+from sidecar.deployment.http_client import curl_command
+from sidecar.deployment.local_fleet.fleet import running
+from sidecar.runtime.host import clock
 
 EXAMPLE = """\b
 Example:
@@ -79,7 +79,7 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
         folder = Path(tempfile.mkdtemp(prefix="epochgate-demo-"))
     folder.mkdir(parents=True, exist_ok=True)
     if (folder / "authority").exists():
-        raise console.CliError(
+        raise terminal.CliError(
             f"--dir: {folder} already contains the files of a fleet; name a new folder"
         )
     if is_staying:
@@ -87,7 +87,7 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
         return
     fleet = DemoFleet(folder.resolve(), has_console=keep)
     with running(fleet):
-        console.print_text(f"files: {fleet.folder}")
+        terminal.print_text(f"files: {fleet.folder}")
         _start(fleet, has_parents=keep)
         result = asyncio.run(check_claims(fleet))
         if keep and result == HELD:
@@ -95,8 +95,8 @@ def demo(*, keep: bool, is_staying: bool, count: int, folder: Path | None) -> No
     if result == TOO_BUSY:
         raise _too_busy(fleet)
     if result == BROKEN:
-        console.print_text("", f"a claim does not hold; logs are in {fleet.folder}", err=True)
-    sys.exit(console.OK if result == HELD else console.FAILURE)
+        terminal.print_text("", f"a claim does not hold; logs are in {fleet.folder}", err=True)
+    sys.exit(terminal.OK if result == HELD else terminal.FAILURE)
 
 
 def _start(fleet: DemoFleet, *, has_parents: bool) -> None:
@@ -111,11 +111,11 @@ def _start(fleet: DemoFleet, *, has_parents: bool) -> None:
     fleet.wait_for_beat()
 
 
-def _too_busy(fleet: DemoFleet) -> console.CliError:
-    return console.CliError(
+def _too_busy(fleet: DemoFleet) -> terminal.CliError:
+    return terminal.CliError(
         f"demo: this machine is too busy for leases of {fleet.timing.ttl / 1000:g} s, so not all "
         f"claims were checked; run the demo again when it has less to do; logs: {fleet.folder}",
-        console.INCOMPLETE,
+        terminal.INCOMPLETE,
     )
 
 
@@ -129,21 +129,21 @@ async def check_claims(fleet: DemoFleet) -> str:
         with watch.running():
             for number, (title, check) in enumerate(claims, start=1):
                 label = f"[{number}/{len(claims)}] {title} ... "
-                console.print_text(label, newline=False)
+                terminal.print_text(label, newline=False)
                 started = clock.now().boot
                 verdict = await judge(check, watch.take_stall, partial(_print_repeat, label))
                 result, spent_s = verdict.result, (clock.now().boot - started) / 1e9
-                console.print_text(f"ok ({spent_s:.1f} s)" if result == HELD else result)
+                terminal.print_text(f"ok ({spent_s:.1f} s)" if result == HELD else result)
                 rows.append((number, title, verdict.seen, verdict.bound, result))
                 if result != HELD:
                     break
-    console.print_text()
-    console.table(("", "step", "seen", "bound", "held"), rows)
+    terminal.print_text()
+    terminal.table(("", "step", "seen", "bound", "held"), rows)
     return result
 
 
 def _print_repeat(label: str, problem: str) -> None:
-    console.print_text(f"repeating: {problem}", label, newline=False)
+    terminal.print_text(f"repeating: {problem}", label, newline=False)
 
 
 def wait_for_interrupt(fleet: DemoFleet) -> None:

@@ -13,13 +13,10 @@ from typing import Any
 
 import click
 
-from sidecar import bounded_read, clock
+from sidecar import terminal
 from sidecar.cli.options.common_options import FILE, FOLDER, output_option
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import SHORT, format_time
-from sidecar.config import read
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import Envelope
 from sidecar.core.objects import beat, epoch, halt, trust
@@ -29,7 +26,10 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.peers.high_water_marks import DIGEST_LINE, Latch, Marks
 from sidecar.core.reason import BY_CODE, ProtocolError
-from sidecar.sync.marks_file import FILE as MARKS_FILE
+from sidecar.gate.lease.marks_file import FILE as MARKS_FILE
+from sidecar.runtime.config import read
+from sidecar.runtime.host import bounded_read, clock
+from sidecar.terminal import CliError
 
 MARKS_LIMIT = bounded_read.Limit("the state of a sidecar", high_water_marks.MAX_BYTES)
 ENVELOPE_MAX_BYTES = 64 * 1024  # of the largest object that can contradict another
@@ -76,20 +76,20 @@ def evidence(config: Path | None, state: Path | None, out: Path | None, output: 
     if out is not None:
         _write_envelopes(out, kept.latches)
     if output == "json":
-        console.print_json(conflicts)
+        terminal.print_json(conflicts)
         return
     if not conflicts:
-        console.print_text("no contradiction found; this sidecar is not quarantined")
+        terminal.print_text("no contradiction found; this sidecar is not quarantined")
         return
-    console.table(["evidence", "reason", "cleared", "object", "signed by"], _rows(conflicts))
+    terminal.table(["evidence", "reason", "cleared", "object", "signed by"], _rows(conflicts))
     if out is not None:
-        console.print_text("", f"written: {2 * len(conflicts)} envelopes in {out}")
+        terminal.print_text("", f"written: {2 * len(conflicts)} envelopes in {out}")
 
 
 def _find_files(config: Path | None, state: Path | None) -> tuple[Path, Path | None]:
     """Return the state folder and, if the configuration is given, the trust file."""
     if (config is None) == (state is None):
-        raise CliError("evidence: use either --config sidecar.yaml or --state DIR", console.USAGE)
+        raise CliError("evidence: use either --config sidecar.yaml or --state DIR", terminal.USAGE)
     if config is not None:
         settings = read.read_sidecar(config, os.environ, files=False).config
         return settings.state_dir, settings.trust_file
@@ -120,14 +120,14 @@ def load_marks(folder: Path) -> Marks:
     except FileNotFoundError:
         raise CliError(
             f"state: {path}: file not found; has the sidecar ever run with this state.dir?",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         ) from None
     try:
         domain = canonical.load(raw[DIGEST_LINE:], Marks, high_water_marks.MAX_BYTES).domain
         return high_water_marks.decode(raw, domain)
     except ProtocolError as error:
         raise CliError(
-            f"state: {path}: {error}; keep the file as it is", console.VERIFICATION_FAILED
+            f"state: {path}: {error}; keep the file as it is", terminal.VERIFICATION_FAILED
         ) from None
 
 

@@ -8,8 +8,8 @@ from pathlib import Path, PurePosixPath
 
 import click
 
-from sidecar.cli import bundled_files
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.runtime.host import bundled_files
 
 _FENCE = "sidecar/fence"
 _PLOTS = "benchmarks/plots"
@@ -58,10 +58,10 @@ def examples(names: tuple[str, ...], out: Path | None, *, force: bool) -> None:
         needed = _select([folder for name in files for folder in _NEEDS.get(name, ())])
         _write(sorted({*files, *needed}), out, force=force)
     elif len(files) == 1:
-        console.print_document(bundled_files.path(files[0]).read_bytes())
+        terminal.print_document(bundled_files.path(files[0]).read_bytes())
     else:
-        console.table(("name", "content"), [(name, _summary(name)) for name in files])
-        console.print_text(
+        terminal.table(("name", "content"), [(name, _summary(name)) for name in files])
+        terminal.print_text(
             "To print a file, give its name. To write these files here, add: --out .", err=True
         )
 
@@ -86,7 +86,7 @@ def _select(names: Sequence[str]) -> list[str]:
             near = [file for file in known if name in file][:3]
             near = near or difflib.get_close_matches(name, [*_FOLDERS, *known], n=1)
             advice = f"did you mean {' or '.join(near)}?" if near else "see: epochgate examples"
-            raise console.CliError(f"{name}: no such example; {advice}", console.USAGE)
+            raise terminal.CliError(f"{name}: no such example; {advice}", terminal.USAGE)
         selected += files
     return list(dict.fromkeys(selected))
 
@@ -111,7 +111,7 @@ def _write(files: Sequence[str], out: Path, *, force: bool) -> None:
     ]
     edited = [str(path) for path in due if path.exists()]
     if edited and not force:
-        raise console.CliError(
+        raise terminal.CliError(
             f"{', '.join(edited)}: already there with other content, so nothing was written; "
             "choose another --out, or add --force to replace"
         )
@@ -119,4 +119,4 @@ def _write(files: Sequence[str], out: Path, *, force: bool) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(contents[path])
     folders = ", ".join(sorted({str(out / name.partition("/")[0]) for name in files}))
-    console.print_text(f"ok: {folders}: {len(due)} written, {len(files) - len(due)} already there")
+    terminal.print_text(f"ok: {folders}: {len(due)} written, {len(files) - len(due)} already there")

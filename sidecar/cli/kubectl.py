@@ -12,9 +12,9 @@ from typing import Any, Final, TypeVar
 
 import click
 
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
+from sidecar import terminal
 from sidecar.cli.output.next_command import KUBE_CONTEXT
+from sidecar.terminal import CliError
 
 F = TypeVar("F", bound=Callable[..., object])
 Object = dict[str, Any]
@@ -60,7 +60,7 @@ def command_line(program: str, *arguments: str) -> list[str]:
     if path is None:
         raise CliError(
             f"{program} is not installed, or not in PATH; see {_INSTALL_PAGES[program]}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     context = chosen_context()
     return [path, *([f"{_CONTEXT_OPTIONS[program]}={context}"] if context else []), *arguments]
@@ -82,10 +82,10 @@ def run(
         )  # fmt: skip
     except subprocess.TimeoutExpired:
         message = f"{name}: no result after {timeout_s:.0f} s; check that the cluster answers"
-        raise CliError(message, console.UNAVAILABLE) from None
+        raise CliError(message, terminal.UNAVAILABLE) from None
     if done.returncode:
         problem = error_text(done.stderr) or f"exit status {done.returncode}"
-        raise CliError(f"{name}: {problem}", console.UNAVAILABLE)
+        raise CliError(f"{name}: {problem}", terminal.UNAVAILABLE)
     return done.stdout
 
 

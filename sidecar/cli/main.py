@@ -16,13 +16,13 @@ from pathlib import Path
 import click
 from click.shell_completion import CompletionItem
 
-from sidecar import __version__, escape
+from sidecar import __version__, terminal
 from sidecar.audit.format.no_log_error import NoLogError
-from sidecar.bounded_read import TooLargeError
-from sidecar.cli.output import console
-from sidecar.config.problem import ConfigError
+from sidecar.core import escape
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import KeyFileError, KeyFileRefusedError
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.host.bounded_read import TooLargeError
+from sidecar.runtime.host.signer import KeyFileError, KeyFileRefusedError
 
 INTERRUPTED = 130  # 128 + SIGINT, as shells report it
 
@@ -38,11 +38,11 @@ COMMANDS: dict[str, tuple[str, str]] = {
     "check": ("sidecar.cli.check.commands:check", "Check whether a deployment works."),
     "bench": ("sidecar.cli.bench.commands:bench", "Measure what the gate adds on your server."),
     "demo": (
-        "sidecar.cli.demo.commands:demo",
+        "sidecar.cli.demo:demo",
         "Run a fleet on this machine and check nine claims.",
     ),
     "conformance": (
-        "sidecar.cli.conformance.commands:conformance",
+        "sidecar.cli.conformance:conformance",
         "Check a deployment against each protocol requirement.",
     ),
     "run": ("sidecar.cli.run:run", "Run a sidecar, an authority or another role."),
@@ -171,7 +171,7 @@ def epochgate(context: click.Context, /, **_options: object) -> None:
     the keys by themselves. Use --context FOLDER or EPOCHGATE_CONTEXT to name another folder.
     """
     if context.invoked_subcommand is None:
-        console.print_document(context.get_help() + "\n")
+        terminal.print_document(context.get_help() + "\n")
 
 
 def main(arguments: Sequence[str] | None = None) -> None:
@@ -191,30 +191,30 @@ def _run_command(arguments: Sequence[str]) -> int:
             return _silence_stdout()
         if os.environ.get("EPOCHGATE_TRACEBACK"):
             trace = "".join(traceback.format_exception(error))
-            console.print_document(escape.without_passwords(trace), err=True)
+            terminal.print_document(escape.without_passwords(trace), err=True)
         for line in _error_lines(error):
-            console.print_text(f"error: {escape.without_passwords(line)}", err=True)
+            terminal.print_text(f"error: {escape.without_passwords(line)}", err=True)
         return _exit_code(error)
-    return status if isinstance(status, int) else console.OK
+    return status if isinstance(status, int) else terminal.OK
 
 
 def _exit_code(error: BaseException) -> int:
     if isinstance(error, click.UsageError):
-        return console.USAGE
+        return terminal.USAGE
     if isinstance(error, click.ClickException):
         return error.exit_code
-    return next((code for kind, code in _EXIT_CODES if isinstance(error, kind)), console.INTERNAL)
+    return next((code for kind, code in _EXIT_CODES if isinstance(error, kind)), terminal.INTERNAL)
 
 
 _EXIT_CODES: tuple[tuple[type[BaseException], int], ...] = (
-    (ConfigError, console.CONFIGURATION),
-    (ProtocolError, console.BAD_DATA),
-    (KeyFileRefusedError, console.PERMISSION),
-    (KeyFileError, console.BAD_DATA),
-    (NoLogError, console.BAD_DATA),
-    (TooLargeError, console.BAD_DATA),
-    (PermissionError, console.PERMISSION),
-    (OSError, console.FAILURE),
+    (ConfigError, terminal.CONFIGURATION),
+    (ProtocolError, terminal.BAD_DATA),
+    (KeyFileRefusedError, terminal.PERMISSION),
+    (KeyFileError, terminal.BAD_DATA),
+    (NoLogError, terminal.BAD_DATA),
+    (TooLargeError, terminal.BAD_DATA),
+    (PermissionError, terminal.PERMISSION),
+    (OSError, terminal.FAILURE),
     (click.Abort, INTERRUPTED),
     (KeyboardInterrupt, INTERRUPTED),
 )
@@ -249,4 +249,4 @@ def _error_lines(error: BaseException) -> list[str]:
 def _silence_stdout() -> int:
     # The reader of our output has ended, as in `| head`. Python would write the rest at exit.
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-    return console.FAILURE
+    return terminal.FAILURE

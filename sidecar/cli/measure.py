@@ -12,16 +12,16 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.digest_options import NAME, format_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.config import fingerprint, read
 from sidecar.core.follower.runtime_integrity import Measurement
-from sidecar.integrity import file_digests
-from sidecar.integrity.file_digests import Tree
-from sidecar.integrity.measurement import CODE, MeasurementPlan, Measurer
+from sidecar.gate.integrity import file_digests
+from sidecar.gate.integrity.file_digests import Tree
+from sidecar.gate.integrity.measurement import CODE, MeasurementPlan, Measurer
+from sidecar.runtime.config import fingerprint, read
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 _WATCH_S = 0.1
 
@@ -65,7 +65,7 @@ def measure(*, file: Path, models: tuple[tuple[str, Path], ...], output: str) ->
     """
     loaded = read.read_sidecar(file, os.environ, files=False)
     for warning in loaded.warnings:
-        console.print_text(f"warning: {warning}", err=True)
+        terminal.print_text(f"warning: {warning}", err=True)
     integrity = loaded.config.integrity
     files = {item.name: Tree(item.path) for item in integrity.files}
     config = fingerprint.digest(loaded.origins)
@@ -80,7 +80,7 @@ def measure(*, file: Path, models: tuple[tuple[str, Path], ...], output: str) ->
     measurer = Measurer(plan, clock.now, full_speed=True)
     measurement = _measure_with_progress(measurer)
     if output == "json":
-        console.print_json(_measurement_json(measurement))
+        terminal.print_json(_measurement_json(measurement))
     else:
         _print_measurement(measurement)
     if measurer.problems:
@@ -118,7 +118,7 @@ def _show_progress(measurer: Measurer, result: "Future[Measurement]") -> None:
     bar = Progress(
         TextColumn("{task.description}"), BarColumn(), DownloadColumn(binary_units=True),
         TransferSpeedColumn(), TimeRemainingColumn(),
-        console=console.terminal(err=True), transient=True,
+        console=terminal.terminal(err=True), transient=True,
     )  # fmt: skip
     tasks = {}
     with bar:
@@ -164,7 +164,7 @@ def _print_measurement(measurement: Measurement) -> None:
         ("image", measurement.image_digest),
         *((f"file {name}", sha256) for name, sha256 in measurement.models.items()),
     ]
-    console.table(["what", "digest"], rows)
-    console.print_text("", "To require these digests of every sidecar:", "")
+    terminal.table(["what", "digest"], rows)
+    terminal.print_text("", "To require these digests of every sidecar:", "")
     lines = ["  epochgate epoch issue ...", *(f"    {option}" for option in _options(measurement))]
-    console.print_text(*(f"{line} \\" for line in lines[:-1]), lines[-1])
+    terminal.print_text(*(f"{line} \\" for line in lines[:-1]), lines[-1])

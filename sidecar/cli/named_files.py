@@ -8,19 +8,19 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import bounded_read, clock, file_kind, saved_text, signer
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.config.problem import Problem
-from sidecar.config.read import Loaded
-from sidecar.config.roles.console import ConsoleConfig
-from sidecar.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
-from sidecar.file_kind import FileKind
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.read import Loaded
+from sidecar.runtime.config.roles.console import ConsoleConfig
+from sidecar.runtime.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
+from sidecar.runtime.host import bounded_read, clock, file_kind, saved_text, signer
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 _Config = SidecarConfig | AuthorityConfig | ConsoleConfig
 

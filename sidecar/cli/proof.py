@@ -7,7 +7,7 @@ import click
 import msgspec
 from msgspec import UNSET
 
-from sidecar import clock, file_kind, saved_text
+from sidecar import terminal
 from sidecar.audit.read import journal_set, provenance, prover
 from sidecar.audit.read.provenance_check import UNCHECKED_ROUTES, Findings, check
 from sidecar.audit.read.prover import NoRecordError, NotYetError, ProvedRecord, PrunedError
@@ -28,15 +28,6 @@ from sidecar.cli.options.journal_options import (
     read_log_keys,
 )
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import (
-    BAD_DATA,
-    UNAVAILABLE,
-    UNVERIFIABLE,
-    VERIFICATION_FAILED,
-    CliError,
-    print_json,
-)
 from sidecar.console.proofs import viewer as offline_viewer
 from sidecar.core import canonical
 from sidecar.core.log import proof_bundle, record
@@ -48,8 +39,17 @@ from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules.enforcement import LET_THROUGH
-from sidecar.explain.policy import readable_form
-from sidecar.file_kind import FileKind
+from sidecar.policy.diff import readable_form
+from sidecar.runtime.host import clock, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import (
+    BAD_DATA,
+    UNAVAILABLE,
+    UNVERIFIABLE,
+    VERIFICATION_FAILED,
+    CliError,
+    print_json,
+)
 
 SAVED_MAX_BYTES = 4 * proof_bundle.MAX_BYTES  # with indentation, and in UTF-16
 NO_TRUST = "the epoch, policy and beat behind the decision: use --trust"
@@ -129,11 +129,11 @@ def get(
         hint = "hand the files over separately: epochgate policy show -o json"
         raise CliError(f"--with-policy: {problem}; {hint}", BAD_DATA)
     if out is None:
-        console.print_document(content)
+        terminal.print_document(content)
         return
     out.touch(0o640)  # the record can contain personal data
     out.write_bytes(content)
-    console.print_text(
+    terminal.print_text(
         f"record {index} of {proved.checkpoint.size}, log {proved.checkpoint.origin}: {out}"
     )
 
@@ -242,10 +242,10 @@ def verify(
         print_json({"result": result, "wrong": problem or None, "checked": checked,
                     "unchecked": unchecked, **_bundle_json(bundle)})  # fmt: skip
     else:
-        console.print_text(
+        terminal.print_text(
             f"{result}: {format_record(bundle.record)}", *_explain_observed(bundle.record)
         )
-        console.print_findings(problem, checked, unchecked)
+        terminal.print_findings(problem, checked, unchecked)
     context.exit({"verified": 0, "failed": VERIFICATION_FAILED}.get(result, UNVERIFIABLE))
 
 
@@ -258,13 +258,13 @@ def inspect(file: Path, output: str) -> None:
     if output == "json":
         print_json(_bundle_json(bundle))
         return
-    console.print_text(f"log     {bundle.checkpoint.origin}, {bundle.checkpoint.size} records")
-    console.print_text(
+    terminal.print_text(f"log     {bundle.checkpoint.origin}, {bundle.checkpoint.size} records")
+    terminal.print_text(
         f"index   {bundle.proof.index}, {len(bundle.proof.hashes)} hashes to the root"
     )
-    console.print_text(f"record  {format_record(bundle.record)}")
+    terminal.print_text(f"record  {format_record(bundle.record)}")
     _print_files(bundle)
-    console.print_text("not verified; see: epochgate proof verify")
+    terminal.print_text("not verified; see: epochgate proof verify")
 
 
 @proof.command(epilog="\b\nExample:\n  epochgate proof viewer -O viewer.html")
@@ -278,11 +278,11 @@ def viewer(out: Path | None) -> None:
     """
     content = offline_viewer.build()
     if out is None:
-        console.print_document(content)
+        terminal.print_document(content)
         return
     out.write_bytes(content)
-    console.print_text(f"ok: {out}: open this file in a browser")
-    console.print_text(f"sha256: {canonical.digest(content)}")
+    terminal.print_text(f"ok: {out}: open this file in a browser")
+    terminal.print_text(f"sha256: {canonical.digest(content)}")
 
 
 def _refuse_other_kind(file: Path, wanted: FileKind) -> None:
@@ -345,7 +345,7 @@ def _print_files(bundle: ProofBundle) -> None:
             lines = readable_form.to_text(text.encode()).splitlines()
         except ProtocolError as error:
             lines = [f"# cannot be read: {error.detail}"]
-        console.print_text("", f"# sha256:{canonical.digest(text.encode())}", *lines, "")
+        terminal.print_text("", f"# sha256:{canonical.digest(text.encode())}", *lines, "")
 
 
 def _read_bundle(file: Path) -> ProofBundle:

@@ -9,8 +9,8 @@ from pathlib import Path
 import click
 
 from sidecar.cli.options.common_options import FILE
-from sidecar.processes.run import ROLES
-from sidecar.processes.run import run as run_role
+from sidecar.roles import ROLES
+from sidecar.roles import run as run_role
 
 EXAMPLE = """\b
 Example:

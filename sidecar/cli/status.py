@@ -10,14 +10,15 @@ from typing import Any
 
 import click
 
-from sidecar import bounded_read
-from sidecar.cli.http_client import check_url, open_url
+from sidecar import terminal
 from sidecar.cli.options.common_options import FILE, output_option
-from sidecar.cli.output import audit_space, console
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError, print_json, table
+from sidecar.cli.output import audit_space
 from sidecar.cli.output.next_command import CONTEXT_DOMAIN
 from sidecar.core import expiry
 from sidecar.core.reason import BY_CODE
+from sidecar.deployment.http_client import check_url, open_url
+from sidecar.runtime.host import bounded_read
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, CliError, print_json, table
 
 DEFAULT_URL = "http://127.0.0.1:17011"
 STATE = bounded_read.Limit(  # an authority sends about 400 bytes for each instance
@@ -85,7 +86,7 @@ def status(
             _print_one(url, output, one_line=watch)
         if not watch:
             return
-        console.print_text()
+        terminal.print_text()
         time.sleep(1)
 
 
@@ -93,7 +94,7 @@ def _print_one(url: str, output: str, *, one_line: bool) -> None:
     value = fetch_state(url)
     check_domain(url, value.get("domain"))
     if output == "json":
-        console.print_json_line(value) if one_line else print_json(value)
+        terminal.print_json_line(value) if one_line else print_json(value)
     else:
         _print_state(value)
 
@@ -121,7 +122,7 @@ def _print_state(value: Mapping[str, Any]) -> None:
         raise CliError(message, BAD_DATA) from None
     table(["what", "value"], rows)
     if peers:
-        console.print_text()
+        terminal.print_text()
         headers = ["peer", "last result", "last success", "problem"]
         if not any(peer[-1] for peer in peers):  # usually there is no problem, and no column
             headers, peers = headers[:-1], [peer[:-1] for peer in peers]
@@ -133,10 +134,10 @@ def _print_state(value: Mapping[str, Any]) -> None:
         (["expires", "date", "when", "status"], expiries),
     ):
         if cells:
-            console.print_text()
+            terminal.print_text()
             table(headers, cells)
     if warnings:
-        console.print_text("", *warnings)
+        terminal.print_text("", *warnings)
 
 
 def _expiry_row(entry: Mapping[str, Any]) -> tuple[object, ...]:

@@ -7,20 +7,20 @@ from typing import NamedTuple
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.instances import Instance
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import peer_objects
 from sidecar.cli.fleet_status import live_fleet
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Role
-from sidecar.fleet_view.instances import Instance
-from sidecar.fleet_view.names import list_names
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 _NOBODY = "nobody reports"
 
@@ -74,10 +74,10 @@ def wait(
     try:
         (serving, missing, gone, gaps), advice = target.run(job)
     except CeremonyError as error:
-        raise CliError(f"wait: {error}", console.BAD_DATA) from None
+        raise CliError(f"wait: {error}", terminal.BAD_DATA) from None
     live_fleet.print_warnings([*serving, *gone])
     if output == "json":
-        console.print_json({
+        terminal.print_json({
             "epoch": number, "reached": [one.name for one in serving], "missing": missing + gaps,
             "ignored": [one.name for one in gone],
         })  # fmt: skip
@@ -86,16 +86,16 @@ def wait(
             f"wait: epoch {number}: cannot look at all sidecars after {timeout_ms} ms: "
             f"{'; '.join(gaps)}; {len(serving)} serve, and {len(set(missing) - {_NOBODY})} do not; "
             f"{live_fleet.GAP_ADVICE}",
-            console.TIMED_OUT,
+            terminal.TIMED_OUT,
         )
     if missing:
         raise CliError(
             f"wait: epoch {number}: {len(serving)} of {len(serving) + len(missing)} after "
             f"{timeout_ms} ms; behind: {list_names(missing)}{advice}",
-            console.TIMED_OUT,
+            terminal.TIMED_OUT,
         )
     if output != "json":
-        console.print_text(f"epoch {number}: {len(serving)} of {len(serving)}")
+        terminal.print_text(f"epoch {number}: {len(serving)} of {len(serving)}")
 
 
 class _Progress(NamedTuple):
@@ -119,7 +119,7 @@ async def _wait_for_epoch(
         line = f"epoch {number}: {len(progress.serving)} of {len(progress.serving) + behind}"
         line += "".join(f"; {gap}" for gap in progress.gaps[:1])
         if line != printed:
-            console.print_text(line, err=True)
+            terminal.print_text(line, err=True)
             printed = line
         if not await fleet.poll(ends_s):
             return progress

@@ -17,7 +17,7 @@ from sidecar.console.server.context import Context, Part
 from sidecar.console.server.guard import Guard
 from sidecar.console.server.metrics import ConsoleMetrics
 from sidecar.console.server.streams import Streams
-from sidecar.telemetry import http_server, status_port
+from sidecar.runtime.telemetry import http_server, status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
 HEADER_MAX_BYTES = 64 * 1024  # sign-in proxies pass on their large cookies

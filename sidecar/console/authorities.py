@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 import aiohttp
 
 from sidecar.authority.governance_tiles import CHECKPOINT, PREFIX
-from sidecar.clock import Clock
-from sidecar.sync.peer_diagnosis import describe_error
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.sync.peer_diagnosis import describe_error
 
 PERIOD_S = 1.0
 TIMEOUT_S = 2.0

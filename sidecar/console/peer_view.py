@@ -15,7 +15,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_reads
+from sidecar.runtime.sync import peer_reads
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,8 +10,6 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from sidecar.clock import Clock
-from sidecar.config.sections import PeerAddress
 from sidecar.console.peer_view import View
 from sidecar.core.envelope import KeyId
 from sidecar.core.follower.events import ReadPeer, WriteCommand
@@ -22,11 +20,13 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_reads import READ_MAX_BYTES
-from sidecar.sync.redis_client import Peer
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_reads import READ_MAX_BYTES
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 PERIOD_S = 0.2
 TIMEOUT_MS = 2_000

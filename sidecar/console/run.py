@@ -11,21 +11,22 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock
-from sidecar.config import check, read
-from sidecar.config.problem import ConfigError
-from sidecar.config.roles.console import SOCKET_VARIABLE, is_loopback
-from sidecar.config.traffic import Address
+from sidecar import __version__
 from sidecar.console.application import Console
 from sidecar.console.server import context
-from sidecar.processes.parts.credential_renewal import RenewedToken, renewing_context
-from sidecar.processes.parts.ports import listen
-from sidecar.processes.start import finish_start
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import state_folder
-from sidecar.processes.trust_file import load_trust
-from sidecar.telemetry import http_server, logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config import check, read
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.roles.console import SOCKET_VARIABLE, is_loopback
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
+from sidecar.runtime.process import state_folder
+from sidecar.runtime.process.credential_renewal import RenewedToken, renewing_context
+from sidecar.runtime.process.ports import listen
+from sidecar.runtime.process.start import finish_start
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.process.trust_file import load_trust
+from sidecar.runtime.telemetry import http_server, logs
+from sidecar.runtime.telemetry.logs import Log
 
 
 async def run_console(path: Path) -> None:

@@ -8,8 +8,8 @@ import urllib.request
 from http.client import HTTPResponse
 from urllib.parse import urlsplit
 
-from sidecar.cli.output.console import USAGE, CliError
-from sidecar.config.traffic import Address
+from sidecar.runtime.config.traffic import Address
+from sidecar.terminal import USAGE, CliError
 
 
 def check_url(url: str) -> None:

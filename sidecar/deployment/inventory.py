@@ -8,8 +8,8 @@ from typing import Any
 
 import yaml
 
-from sidecar.cli.check.finding import Finding
-from sidecar.config.as_written import yaml_limits
+from sidecar.deployment.finding import Finding
+from sidecar.runtime.config.as_written import yaml_limits
 
 _SPACE = re.compile(r"\s*")
 

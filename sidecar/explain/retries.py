@@ -1,6 +1,6 @@
 """The reason codes for which the situation decides whether a retry can help, in words.
 
-`core/decision/explanation.py` and `proxy/upstream/failures.py` make that decision.
+`core/decision/explanation.py` and `gate/proxy/upstream/failures.py` make that decision.
 """
 
 from collections.abc import Mapping

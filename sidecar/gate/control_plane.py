@@ -15,10 +15,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from sidecar import __version__, clock
-from sidecar.config import check, fingerprint
-from sidecar.config.read import Loaded
-from sidecar.config.sections import SidecarConfig
+from sidecar import __version__
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.local_status import Details, LocalStatus
 from sidecar.core.decision.snapshot import Snapshot
@@ -26,24 +23,29 @@ from sidecar.core.follower.reports import Identity
 from sidecar.core.log import checkpoint
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import audit_log, follower
-from sidecar.processes.parts.audit_log import AuditLog
-from sidecar.processes.parts.integrity import IntegrityReporter
-from sidecar.processes.parts.network import open_peers
-from sidecar.processes.parts.sinks import Sinks, open_sinks
-from sidecar.processes.parts.state_changes import StateChangeWatcher
-from sidecar.processes.reporting.gate_report import GateReport, WorkerFaults
-from sidecar.processes.reporting.port import open_status_port
-from sidecar.processes.start import begin_start, finish_start
-from sidecar.processes.system.signals import Shutdown
-from sidecar.processes.trust_file import TrustFileWatch
-from sidecar.telemetry import logs, status_port
-from sidecar.telemetry.certificates import tls_servers
-from sidecar.telemetry.expiry_watch import ExpiryWatch, InForce
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.metrics import Metrics
-from sidecar.telemetry.observer import Observer
-from sidecar.telemetry.state import describe
+from sidecar.gate.integrity.reporter import IntegrityReporter
+from sidecar.gate.lease import follower
+from sidecar.gate.recording import audit_log
+from sidecar.gate.recording.audit_log import AuditLog
+from sidecar.gate.recording.sinks import Sinks, open_sinks
+from sidecar.gate.status.gate_report import GateReport, WorkerFaults
+from sidecar.gate.status.port import open_status_port
+from sidecar.gate.status.state_changes import StateChangeWatcher
+from sidecar.runtime.config import check, fingerprint
+from sidecar.runtime.config.read import Loaded
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.process.network import open_peers
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start import begin_start, finish_start
+from sidecar.runtime.process.trust_file import TrustFileWatch
+from sidecar.runtime.telemetry import logs, status_port
+from sidecar.runtime.telemetry.certificates import tls_servers
+from sidecar.runtime.telemetry.expiry_watch import ExpiryWatch, InForce
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.metrics import Metrics
+from sidecar.runtime.telemetry.observer import Observer
+from sidecar.runtime.telemetry.state import describe
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,14 +9,14 @@ reserved, and the status port gets only a share of them.
 import dataclasses
 import resource
 
-from sidecar.config.sections import Proxy
-from sidecar.processes.start_error import StartError
-from sidecar.proxy.connection_limit import DENIALS_MAX
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX
+from sidecar.runtime.config.sections import Proxy
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 # For the journal, peers, sinks and the event loop, `STATUS_MIN` connections to the status port, and
-# the upstream connections without a client, which `proxy/upstream/pool.py` limits to 24.
+# the upstream connections without a client, which `gate/proxy/upstream/pool.py` limits to 24.
 RESERVED = 128
 STATUS_MIN, STATUS_MAX = 32, 256  # connections to the status port
 STATUS_SHARE = 16  # between these limits, it gets one of this many descriptors

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.proxy.fence_signer import KEY_BYTES, FenceSigner
-from sidecar.randomness import fresh_bytes
+from sidecar.gate.proxy.fence_signer import KEY_BYTES, FenceSigner
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.process.start_error import StartError, system_message
 
 KEY_MODE = 0o640  # the service can read it through its group
 

@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import bounded_read, credentials, saved_text
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.reason import ProtocolError
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.rules import audit_policy
-from sidecar.processes.start_error import StartError, system_message
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import bounded_read, credentials, saved_text
+from sidecar.runtime.process.start_error import StartError, system_message
 
 KEYS_MAX = 2  # the current key, and the previous or next one
 

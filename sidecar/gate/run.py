@@ -1,20 +1,21 @@
-"""Runs one sidecar: in one process, or with workers (see `sidecar_with_workers.py`)."""
+"""Runs one sidecar: in one process, or with workers (see `workers/sidecar_with_workers.py`)."""
 
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from sidecar import signer
-from sidecar.config import read
 from sidecar.core.decision.snapshot import Snapshot
-from sidecar.processes.control_plane import GateParts, run_control_plane
-from sidecar.processes.data_plane.servers import Servers, log_addresses
-from sidecar.processes.parts import audit_log, parent_keys
-from sidecar.processes.parts.fence_key import fence_signer, make_key, write_key
-from sidecar.processes.parts.shutdown import drain
-from sidecar.processes.reporting.gate_report import WorkerFaults
-from sidecar.processes.reporting.port import add_pod_ports
-from sidecar.processes.system.signals import Shutdown
+from sidecar.gate import parent_keys
+from sidecar.gate.control_plane import GateParts, run_control_plane
+from sidecar.gate.fence_key import fence_signer, make_key, write_key
+from sidecar.gate.recording import audit_log
+from sidecar.gate.servers import Servers, log_addresses
+from sidecar.gate.shutdown import drain
+from sidecar.gate.status.gate_report import WorkerFaults
+from sidecar.gate.status.port import add_pod_ports
+from sidecar.runtime.config import read
+from sidecar.runtime.host import signer
+from sidecar.runtime.process.signals import Shutdown
 
 
 async def run_sidecar(path: Path) -> None:
@@ -32,7 +33,7 @@ async def run_sidecar(path: Path) -> None:
     if loaded.config.workers == 1:
         await run_control_plane(loaded, LocalDataPlane, log_fields={"workers": 1})
         return
-    from sidecar.processes import sidecar_with_workers  # noqa: PLC0415 (to save memory without any)
+    from sidecar.gate.workers import sidecar_with_workers  # noqa: PLC0415 (to save memory without any)
 
     workers = sidecar_with_workers.choose_worker_count(loaded.config)
     if workers.number > 1:

@@ -10,23 +10,23 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
-from sidecar import clock
-from sidecar.config.sections import Address, SidecarConfig, UnixAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.request.parent_decision import DecisionTokens
-from sidecar.installation import install_command
-from sidecar.processes.parts.shutdown import port_error
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import fd_limit
-from sidecar.proxy.context import Observer, Recorder
-from sidecar.proxy.fence_signer import FenceSigner
-from sidecar.proxy.server import Server, make_context
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.gate import fd_limit
+from sidecar.gate.proxy.context import Observer, Recorder
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.gate.proxy.server import Server, make_context
+from sidecar.gate.shutdown import port_error
+from sidecar.runtime.config.sections import Address, SidecarConfig, UnixAddress
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.installation import install_command
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 if TYPE_CHECKING:
-    from sidecar.ext_authz.server import AuthzServer
+    from sidecar.gate.ext_authz.server import AuthzServer
 
 # The keys below `spec.listen`.
 INBOUND, AUTHZ_HTTP, AUTHZ_GRPC = "inbound", "authz.http", "authz.grpc"
@@ -77,7 +77,7 @@ class Servers:
             fence, tokens=tokens,
         )  # fmt: skip
         if settings.authz_http is not None:
-            from sidecar.ext_authz.http_server import HttpServer  # noqa: PLC0415 (saves memory)
+            from sidecar.gate.ext_authz.http_server import HttpServer  # noqa: PLC0415 (saves memory)
 
             given = socks.get(AUTHZ_HTTP, ())
             self._all[AUTHZ_HTTP] = HttpServer(context(), settings.authz_http, given)
@@ -152,7 +152,7 @@ def log_addresses(log: Log, addresses: Mapping[str, Address | UnixAddress]) -> N
 
 def _import_grpc_server() -> "Callable[..., AuthzServer]":
     try:
-        from sidecar.ext_authz.grpc_server import GrpcServer  # noqa: PLC0415 (needs an extra)
+        from sidecar.gate.ext_authz.grpc_server import GrpcServer  # noqa: PLC0415 (needs an extra)
     except ImportError:
         details = f"the extra `extauthz` is not installed; run: {install_command('extauthz')}"
         raise StartError(f"spec.listen.{AUTHZ_GRPC}: {details}") from None

@@ -9,14 +9,14 @@ import asyncio
 import errno
 from typing import Protocol
 
-from sidecar.config.sections import Address, Drain, UnixAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.reason import Reason
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.processes.system.signals import Shutdown
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config.sections import Address, Drain, UnixAddress
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 
 class Server(Protocol):

@@ -18,8 +18,8 @@ from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
 
 BOOT = "0123456789abcdef"
 DIGEST_KEY = bytes(range(32))

@@ -7,13 +7,13 @@ from typing import get_args
 import pytest
 import yaml
 
-from sidecar.cli.local_fleet.configuration import merge
-from sidecar.config import read
 from sidecar.core import canonical
 from sidecar.core.log import record
 from sidecar.core.rules.audit_policy import AuditPolicyBody
-from tests.config.builders import LOG_STORE, SIDECAR, write
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet.configuration import merge
+from sidecar.runtime.config import read
+from tests.runtime.config.builders import LOG_STORE, SIDECAR, write
+from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs/personal-data.md").read_text()
 DAY_MS = 86_400_000

@@ -15,7 +15,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from sidecar import signer
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.audit_report import governance as loader
@@ -32,9 +31,10 @@ from sidecar.core.objects import trust as trust_document
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.signer import FileSigner
-from tests import builders
-from tests.builders import DOMAIN, NOW
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
+from tests.support.builders import DOMAIN, NOW
 
 
 class Log:

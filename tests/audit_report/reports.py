@@ -7,7 +7,7 @@ from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Request, no_progress
 from sidecar.core.log import record
 from tests.audit_report.logs.fleet import END
-from tests.builders import NOW
+from tests.support.builders import NOW
 
 
 def period_of(since=None, until=None):

@@ -8,9 +8,9 @@ from sidecar.audit_report import check
 from sidecar.audit_report.filing import differences
 from sidecar.audit_report.request import ReportError
 from sidecar.core.objects.trust import Revoked
-from tests import builders
 from tests.audit_report.logs.fleet import Fleet
 from tests.audit_report.reports import replace_in, report_of, write_sums_again
+from tests.support import builders
 
 
 @pytest.fixture(scope="module")

@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from sidecar import signer
 from sidecar.audit_report import governance, make
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Request
@@ -16,8 +15,9 @@ from sidecar.core import canonical
 from sidecar.core.issuer import governance as issuer_governance
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Revoked, Role
-from tests import builders
+from sidecar.runtime.host import signer
 from tests.audit_report.builders import Authority, Log, Pod
+from tests.support import builders
 
 TWO_LOG_KEYS = {**builders.ROLES, Role.LOG: (2, 1)}
 

@@ -9,10 +9,10 @@ from sidecar.audit_report import build, findings, not_proved, outputs, summary, 
 from sidecar.audit_report.document import Report
 from sidecar.audit_report.filing import collect, layout, staging, stored
 from sidecar.audit_report.request import ReportError
-from tests import builders
 from tests.audit_report.builders import Pod
 from tests.audit_report.logs.fleet import MINUTE, Fleet, prune
 from tests.audit_report.reports import content_of, replace_in, report_of
+from tests.support import builders
 
 OTHER_POLICY = builders.POLICY.replace(b"/v1/**", b"/v1/chat")
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority.clock_check import CONFIRMATIONS, ClockCheck
 from sidecar.core.issuer.fleet import Fleet
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
 from tests.core.issuer.fleet_updates import update
+from tests.support import builders
 
 SKEW_MS = 500
 INTERVAL_MS = 500

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.authority import conditions
 from sidecar.core.issuer.events import Condition, Tell
-from tests import builders
+from tests.support import builders
 
 
 @pytest.mark.parametrize("condition", Condition)

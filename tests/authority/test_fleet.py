@@ -2,17 +2,17 @@
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority import fleet
 from sidecar.authority.fleet import FleetReader
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.objects.epoch import Scope
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
 from tests.core.issuer.fleet_updates import update
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 NAME = builders.report_body(1).instance

@@ -8,10 +8,8 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.state_file import StateError, StateStore
-from sidecar.config.sections import Address, AuthorityConfig, Beat
 from sidecar.core.instant import Now
 from sidecar.core.issuer.events import BeatEnded, Condition, Tell
 from sidecar.core.objects import halt, report
@@ -20,10 +18,12 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.signer import FileSigner
-from sidecar.sync.redis_client import Peer
-from tests import builders, rotation
-from tests.valkey import ValkeyServer
+from sidecar.runtime.config.sections import Address, AuthorityConfig, Beat
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders, rotation
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -9,9 +9,9 @@ import pytest
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
-from tests.integration.harness import HOST, LIMIT_S, Hand
-from tests.processes.test_authority import Authority
+from tests.authority.test_run import Authority
+from tests.support import builders, rotation
+from tests.system.integration.harness import HOST, LIMIT_S, Hand
 
 pytestmark = pytest.mark.redis
 

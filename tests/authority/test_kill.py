@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
 from tests.cli.fleet import make_fleet
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -8,9 +8,9 @@ import pytest
 from sidecar.authority.peer_lanes import SPARE_LANES, PeerLanes
 from sidecar.core.issuer.events import AskPeer, BeatEnded, Lane, WritePeer
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.sync.redis_client import Peer
 from tests.authority.test_issuer_driver import put_epoch, running
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

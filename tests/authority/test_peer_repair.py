@@ -5,10 +5,10 @@ import pytest
 from sidecar.authority import peer_repair
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders, rotation
-from tests.builders import NOW
-from tests.entries import entry, policy_bytes, publish
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders, rotation
+from tests.support.builders import NOW
+from tests.support.entries import entry, policy_bytes, publish
 
 pytestmark = pytest.mark.redis
 

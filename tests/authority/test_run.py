@@ -15,8 +15,8 @@ import yaml
 
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.integration.harness import HOST, SKEW_MS, TTL_MS, Hand, World
+from tests.support import builders
+from tests.system.integration.harness import HOST, SKEW_MS, TTL_MS, Hand, World
 
 LIMIT_S = 20
 

@@ -6,10 +6,10 @@ from sidecar.cli.check import shared_keys
 from sidecar.core.follower.events import ReadPeer
 from sidecar.core.issuer.events import BeatEnded, Condition
 from sidecar.core.issuer.standby.claim import claims_key
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.sync.redis_client import Peer
 from tests.authority.test_issuer_driver import KEY, put_epoch, running
-from tests.deploy.test_redis_accounts import DOMAIN, peer, server
+from tests.support import builders
+from tests.system.deploy.test_redis_accounts import DOMAIN, peer, server
 
 __all__ = ["server"]  # a fixture
 

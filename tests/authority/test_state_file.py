@@ -9,7 +9,7 @@ import pytest
 from sidecar.authority.state_file import StateError, StateStore
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.trust import Role
-from tests import builders, rotation
+from tests.support import builders, rotation
 
 KEY = builders.signer(Role.BEAT).key_id
 

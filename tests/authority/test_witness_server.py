@@ -10,18 +10,18 @@ from types import SimpleNamespace
 import aiohttp
 import pytest
 
-from sidecar import atomic_file
 from sidecar.authority import witness_server, witness_store
 from sidecar.core.issuer.fleet import Fleet
 from sidecar.core.log import checkpoint, cosignature, note
 from sidecar.core.log import tlog_witness as asking
 from sidecar.core.log.checkpoint import Checkpoint
-from sidecar.signer import FileSigner
-from tests import builders, witnesses
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit.journals import KEY, SIGNER
 from tests.core.issuer.fleet_updates import update
 from tests.core.log.test_tlog_witness import head, proved
-from tests.witnesses import RunningWitness
+from tests.support import builders, witnesses
+from tests.support.witnesses import RunningWitness
 
 PATH = f"/{hashlib.sha256(KEY.name.encode()).hexdigest()}/checkpoint"
 

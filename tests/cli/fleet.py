@@ -8,13 +8,13 @@ from typing import Any
 
 from click.testing import CliRunner, Result
 
-from sidecar import clock
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import TrustPlan
 from sidecar.cli.main import epochgate
 from sidecar.core.objects.trust import Limits, Quorum, Role, Trust, parse
-from tests import builders
-from tests.valkey import ValkeyServer
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,12 +5,12 @@ from contextlib import contextmanager
 
 import yaml
 
-from sidecar import clock
-from sidecar.cli.local_fleet import processes
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
+from sidecar.deployment.local_fleet import processes
+from sidecar.runtime.host import clock
 from tests.cli.fleet import make_fleet
+from tests.support import builders, rotation
 
 NEW = (101, 102)  # numbers of the keys that `rotate` adds
 

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
 from sidecar.cli.main import main
-from sidecar.config.json_schema import schema
 from sidecar.core.objects.trust import Role
-from tests import builders
+from sidecar.runtime.config.json_schema import schema
+from sidecar.runtime.host import clock
 from tests.cli.operator_session import Operator
-from tests.config.builders import AUTHORITY, SIDECAR, write
+from tests.runtime.config.builders import AUTHORITY, SIDECAR, write
+from tests.support import builders
 
 
 def run(*arguments: object) -> int:

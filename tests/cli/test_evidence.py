@@ -14,8 +14,8 @@ from sidecar.core.follower.state import FollowerState
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
-from sidecar.sync.marks_file import FILE
-from tests import builders, rotation
+from sidecar.gate.lease.marks_file import FILE
+from tests.support import builders, rotation
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -1,12 +1,12 @@
-"""`epochgate examples`. tests/walkthroughs/test_wheel.py runs it without a clone."""
+"""`epochgate examples`. tests/campaigns/walkthroughs/test_wheel.py runs it without a clone."""
 
 import pytest
 import yaml
 from click.testing import CliRunner
 
-from sidecar.cli import bundled_files
 from sidecar.cli.examples import examples
-from tests.paths import ROOT
+from sidecar.runtime.host import bundled_files
+from tests.support.paths import ROOT
 
 
 def run(*arguments):

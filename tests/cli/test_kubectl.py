@@ -3,7 +3,7 @@
 import pytest
 
 from sidecar.cli import kubectl
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 
 @pytest.fixture

@@ -9,11 +9,11 @@ import click
 import pytest
 
 import sidecar.cli.main
+from sidecar import terminal
 from sidecar.cli.main import main
-from sidecar.cli.output import console
-from sidecar.config.problem import ConfigError, Problem
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import KeyFileError, KeyFileRefusedError
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.host.signer import KeyFileError, KeyFileRefusedError
 
 
 def status(*arguments: str) -> int:
@@ -65,7 +65,7 @@ def test_wrong_usage_is_64_and_one_line(
 @pytest.mark.parametrize(
     ("error", "code", "says"),
     [
-        (console.CliError("peer: r1; start it", 69), 69, "peer: r1; start it"),
+        (terminal.CliError("peer: r1; start it", 69), 69, "peer: r1; start it"),
         (ProtocolError(Reason.SIG_INVALID, "by nobody"), 65, "EG601"),
         (KeyFileError("k: seed and key differ"), 65, "seed and key differ"),
         (KeyFileRefusedError("k: others may read"), 77, "others may read"),
@@ -121,7 +121,7 @@ def test_the_list_of_commands_imports_none_of_them() -> None:
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
     assert done.stdout.splitlines()[-1] == (
-        "['sidecar.cli.output', 'sidecar.cli.output.console', 'sidecar.cli.main']"
+        "['sidecar.cli.output', 'sidecar.terminal', 'sidecar.cli.main']"
     )
 
 
@@ -140,7 +140,7 @@ def test_a_closed_pipe_causes_no_traceback(tmp_path: Path) -> None:
 def test_a_running_process_imports_nothing_of_the_command_line() -> None:
     """A sidecar doesn't need the terminal libraries and their memory."""
     code = (
-        "import sys, sidecar.processes.run\n"
+        "import sys, sidecar.roles\n"
         "print([m for m in sys.modules if m.startswith(('sidecar.cli.main', 'click', 'rich'))])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

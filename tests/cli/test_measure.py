@@ -13,10 +13,10 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import FAILURE
-from sidecar.config import fingerprint
-from sidecar.config.read import read_sidecar
-from tests.config.builders import SIDECAR, write
+from sidecar.runtime.config import fingerprint
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.terminal import FAILURE
+from tests.runtime.config.builders import SIDECAR, write
 
 
 @pytest.fixture

@@ -6,8 +6,8 @@ import pytest
 
 from sidecar.cli.main import main
 from sidecar.core.objects.trust import Role
-from tests import builders
-from tests.config.builders import AUTHORITY, SIDECAR, write
+from tests.runtime.config.builders import AUTHORITY, SIDECAR, write
+from tests.support import builders
 
 WITH_PASSWORD = SIDECAR.replace('6380"}', '6380", passwordFile: password}')
 

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from sidecar.cli.proof import proof
 from sidecar.core.log.merkle import leaf_hash
 from sidecar.core.log.note import NoteKey
-from tests import builders
 from tests.audit.journals import BOOT, KEY, make_journal, make_pruned
 from tests.audit_report.builders import Pod
+from tests.support import builders
 
 ID = f"{BOOT}-3"
 

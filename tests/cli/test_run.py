@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.processes.run import ROLES
+from sidecar.roles import ROLES
 
 
 def run(*arguments: str) -> subprocess.CompletedProcess[str]:

@@ -6,16 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock, file_kind, signer
 from sidecar.audit.format import segments
 from sidecar.cli.main import main
-from sidecar.cli.manifests.loader import load_policy
 from sidecar.core.objects.trust import Role
-from sidecar.file_kind import FileKind
-from tests import builders, saved_forms
+from sidecar.policy.manifests.loader import load_policy
+from sidecar.runtime.host import clock, file_kind, signer
+from sidecar.runtime.host.file_kind import FileKind
 from tests.audit.journals import KEY, make_journal
-from tests.config.builders import AUTHORITY, SIDECAR
-from tests.paths import ROOT
+from tests.runtime.config.builders import AUTHORITY, SIDECAR
+from tests.support import builders, saved_forms
+from tests.support.paths import ROOT
 
 HEAD = "apiVersion: epochgate.io/v1alpha1\nkind: %s\nmetadata: {name: n}\nspec:\n"
 KINDS = {

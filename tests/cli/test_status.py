@@ -13,10 +13,10 @@ from click.testing import CliRunner, Result
 
 from sidecar.authority.issuer_driver import IssuerStatus
 from sidecar.cli.status import STATE, status
-from sidecar.telemetry import authority_metrics, http_server, status_port
-from sidecar.telemetry.state import describe
-from tests import builders
-from tests.telemetry.test_metrics import half_observed, running
+from sidecar.runtime.telemetry import authority_metrics, http_server, status_port
+from sidecar.runtime.telemetry.state import describe
+from tests.runtime.telemetry.test_metrics import half_observed, running
+from tests.support import builders
 
 
 class Port:

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import TIMED_OUT
 from sidecar.core.objects.trust import Mark, Role
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.terminal import TIMED_OUT
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import Reporting, reporting
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.manifest import ResourceError
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.manifest import ResourceError
 
 POLICY = """\
 apiVersion: epochgate.io/v1alpha1

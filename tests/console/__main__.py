@@ -15,7 +15,7 @@ from tests.console import screenshots
 from tests.console.browser import PAGES, chromium, visit, watched_page
 from tests.console.fleet import POLICY, console_fleet
 from tests.console.reports import Reports
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs" / "console"
 DOCS_VIEWS = {"health": "light", "proof": "dark"}

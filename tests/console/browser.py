@@ -6,8 +6,8 @@ from urllib.parse import urlsplit
 
 from playwright.sync_api import expect, sync_playwright
 
-from tests import programs
 from tests.console import hostile
+from tests.support import programs
 
 WAIT_MS = 30_000  # for anything that a test waits for, on a busy machine
 WIDE, NARROW = {"width": 1440, "height": 900}, {"width": 390, "height": 844}

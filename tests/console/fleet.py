@@ -6,12 +6,12 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from urllib.parse import urlencode, urlsplit
 
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
 from sidecar.core.objects import report
 from sidecar.core.peers import redis_keys
-from tests.integration.forks import forked_fleets
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from tests.system.integration.forks import forked_fleets
 
 DOMAIN = "prod"
 SERVICES = ("planner", "search")
@@ -231,7 +231,7 @@ class ConsoleFleet(Fleet):
 def console_fleet(folder, **options):
     """Run a `ConsoleFleet` during the block. Its processes are forks, which start faster."""
     fleet = ConsoleFleet(folder, **options)
-    with forked_fleets("sidecar.processes.console"), running(fleet):
+    with forked_fleets("sidecar.console.run"), running(fleet):
         fleet.open()
         yield fleet
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.core.log import record
@@ -20,7 +19,8 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.report import instance_name
 from sidecar.core.reason import Reason
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
 
 SERVICES = ("planner", "search", "chat", "embed")
 ROUTES = {

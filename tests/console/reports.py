@@ -13,12 +13,12 @@ import msgspec
 from msgspec.structs import replace
 from redis.exceptions import RedisError
 
-from sidecar import clock, signer
 from sidecar.core import canonical
 from sidecar.core.decision import report_counters
 from sidecar.core.objects import report
 from sidecar.core.peers import redis_keys
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.signer import FileSigner
 
 SERVICES = (
     "chat",

@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 import pytest
 from playwright.sync_api import expect
 
-from sidecar.cli.local_fleet.processes import free_ports
+from sidecar.deployment.local_fleet.processes import free_ports
 from tests.console import hostile
 from tests.console.browser import PAGES, sideways_overflow, visit, wait_until_drawn, watched_page
 from tests.console.fleet import SHORT_LEASES

@@ -10,12 +10,12 @@ import pytest
 import trustme
 from playwright.sync_api import expect
 
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet.web_console import WebConsole
 from sidecar.core.objects.trust import Quorum
-from tests import builders
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet.web_console import WebConsole
 from tests.console.browser import chromium, watched_page
-from tests.paths import ROOT
+from tests.support import builders
+from tests.support.paths import ROOT
 
 TOKEN, NEXT_TOKEN = "the-first-token-of-this-test", "the-second-token-of-this-test"
 

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 STATIC = ROOT / "sidecar" / "console" / "static"
 FILES = sorted(path for path in STATIC.rglob("*") if path.is_file())

@@ -5,9 +5,9 @@ from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import name_proof, redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.signer import sign
-from tests import builders
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import DOMAIN, PEERS, World
+from tests.support import builders
 
 
 class Pod:

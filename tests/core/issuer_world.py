@@ -33,9 +33,9 @@ from sidecar.core.objects.trust import LogHead, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal, TooLong
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 KEY = builders.signer(Role.BEAT)

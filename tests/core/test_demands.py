@@ -3,7 +3,7 @@ from msgspec.structs import replace
 
 from sidecar.core import demands
 from sidecar.core.demands import Demand
-from tests import builders
+from tests.support import builders
 
 PLAIN = builders.epoch_predicate(builders.make_trust())
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import SIGNATURES_MAX, KeyId, PublicKey
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
+from sidecar.runtime.host.signer import FileSigner, sign
 
 KIND = "application/vnd.test+json"
 MAX_BYTES = 1024

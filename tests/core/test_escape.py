@@ -5,7 +5,7 @@ import unicodedata
 
 import pytest
 
-from sidecar import escape
+from sidecar.core import escape
 
 ORDINARY = [
     "Müller, naïve, ½ €", "Привет", "日本語　全角", "שלום", "مرحبا ٱللَّهِ ۝", "می‌خواهم", "क्‍ष", "ไทย",

@@ -5,8 +5,8 @@ import pytest
 from sidecar.core import expiry
 from sidecar.core.expiry import DAY_MS, HOUR_MS, Expiry, Kind
 from sidecar.core.objects.trust import Mark, Role
-from tests import builders, rotation
-from tests.builders import NOW
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 END = NOW + 10 * DAY_MS
 

@@ -7,8 +7,8 @@ from sidecar.core import canonical, readable
 from sidecar.core.objects import epoch, halt, services, trust
 from sidecar.core.readable import FEATURES, SERVICE_ENTRIES, Feature
 from sidecar.core.rules import policy, profile, routes
-from tests import builders
-from tests.entries import entry, policy_bytes
+from tests.support import builders
+from tests.support.entries import entry, policy_bytes
 
 TRUST = builders.make_trust()
 BEAT = builders.beat_body(TRUST, builders.make_epoch(TRUST))

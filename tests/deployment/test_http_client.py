@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from sidecar.cli import http_client
+from sidecar.deployment import http_client
 
 HOST = "127.0.0.1"
 

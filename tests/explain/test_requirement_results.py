@@ -3,7 +3,7 @@ import pytest
 from sidecar.core.demands import Demand
 from sidecar.explain import requirement_results
 from sidecar.explain.requirements import BY_ID
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,8 @@
 import re
 from collections import Counter
 
-from sidecar.cli.conformance.checks import all_checks
 from sidecar.core.reason import BY_CODE
+from sidecar.deployment.conformance.checks import all_checks
 from sidecar.explain.requirements import BY_ID, ITEMS
 
 # Number of items in each section; in sections 1 to 8, the closing sentence is one of them.

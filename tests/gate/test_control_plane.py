@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.harness import HOST, LIMIT_S, World
 
 
 async def test_state_changes_are_logged_and_recorded_once(world: World) -> None:

@@ -4,13 +4,13 @@ import asyncio
 
 from click.testing import CliRunner
 
-from sidecar import clock
 from sidecar.cli.status import status
 from sidecar.core.peers import redis_keys
-from tests.builders import DAY_MS
-from tests.integration.harness import HOST
-from tests.processes.system.test_signals import both, group, until
-from tests.processes.test_authority import Authority
+from sidecar.runtime.host import clock
+from tests.authority.test_run import Authority
+from tests.runtime.process.test_signals import both, group, until
+from tests.support.builders import DAY_MS
+from tests.system.integration.harness import HOST
 
 
 def logged(process, event):

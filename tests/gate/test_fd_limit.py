@@ -7,11 +7,11 @@ from collections.abc import Iterator
 
 import pytest
 
-from sidecar.config.sections import Address, Limits, Proxy
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import fd_limit
-from sidecar.proxy.connection_limit import DENIALS_MAX
-from sidecar.telemetry import logs
+from sidecar.gate import fd_limit
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX
+from sidecar.runtime.config.sections import Address, Limits, Proxy
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
 
 SETTINGS = Proxy(inbound=Address("127.0.0.1", 0), limits=Limits(connections=1000))
 

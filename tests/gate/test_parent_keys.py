@@ -4,15 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import credentials
-from sidecar.config.read import read_sidecar
 from sidecar.core.request.parent_decision import DecisionTokens, ParentClaim
-from sidecar.processes.parts import audit_log, parent_keys
-from sidecar.processes.parts.fence_key import fence_key, fence_signer
-from sidecar.processes.parts.parent_keys import ParentKeyFile, load_parent_keys, make_tokens
-from sidecar.processes.start_error import StartError
-from tests.config import builders
-from tests.saved_forms import each_text_form
+from sidecar.gate import parent_keys
+from sidecar.gate.fence_key import fence_key, fence_signer
+from sidecar.gate.parent_keys import ParentKeyFile, load_parent_keys, make_tokens
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.host import credentials
+from sidecar.runtime.process.start_error import StartError
+from tests.runtime.config import builders
+from tests.support.saved_forms import each_text_form
 
 KEY, OTHER = bytes(range(32)), bytes(32)
 HEX = KEY.hex()

@@ -9,8 +9,8 @@ import pytest
 
 from sidecar.core.objects.epoch import Activation
 from sidecar.core.peers import high_water_marks
-from tests import builders
-from tests.integration.harness import World
+from tests.support import builders
+from tests.system.integration.harness import World
 
 
 async def test_exempt_targets_pass_while_contained_and_across_a_restart(world: World) -> None:

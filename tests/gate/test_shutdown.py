@@ -6,15 +6,15 @@ import json
 
 import pytest
 
-from sidecar import clock
-from sidecar.config.sections import Address, Drain, Proxy
 from sidecar.core.decision.gate import Gate
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import shutdown
-from sidecar.processes.system.signals import Shutdown
-from sidecar.proxy.server import Server
-from sidecar.telemetry import logs
-from tests.proxy.world import MemoryObserver, MemoryRecorder
+from sidecar.gate import shutdown
+from sidecar.gate.proxy.server import Server
+from sidecar.runtime.config.sections import Address, Drain, Proxy
+from sidecar.runtime.host import clock
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.telemetry import logs
+from tests.gate.proxy.world import MemoryObserver, MemoryRecorder
 
 
 def test_a_port_that_is_taken_is_named_with_what_to_do() -> None:

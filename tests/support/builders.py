@@ -27,7 +27,7 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.rules import policy, profile, routes
-from sidecar.signer import FileSigner, sign
+from sidecar.runtime.host.signer import FileSigner, sign
 
 DOMAIN = "test"
 NOW = WallMs(1_800_000_000_000)

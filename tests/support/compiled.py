@@ -10,7 +10,7 @@ from collections.abc import Callable
 import pytest
 import uvloop
 
-from sidecar.proxy import exchange
+from sidecar.gate.proxy import exchange
 
 COMPILED = not str(exchange.__file__).endswith(".py")
 WHY = "replaces a method, which a compiled class does not allow"

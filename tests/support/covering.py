@@ -9,8 +9,8 @@ from sidecar.core import canonical
 from sidecar.core.follower.reports import Identity
 from sidecar.core.log import merkle
 from sidecar.core.objects import beat, report
-from sidecar.signer import sign
-from tests import builders
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
 
 
 def fleet(reports: Sequence[str], **changes: Any) -> beat.FleetSummary:

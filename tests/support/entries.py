@@ -7,7 +7,7 @@ from sidecar.core.objects import epoch, services
 from sidecar.core.objects.services import Entry
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import policy
-from tests import builders
+from tests.support import builders
 
 BLOBS = {}  # every blob that `entry` has seen, by digest
 

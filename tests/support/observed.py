@@ -4,8 +4,8 @@ from types import SimpleNamespace
 
 from sidecar.core import canonical
 from sidecar.core.rules import policy
-from tests import builders
 from tests.audit_report.builders import Authority, Pod
+from tests.support import builders
 
 BODY = canonical.parse(builders.POLICY, policy.MAX_BYTES)
 OBSERVING = canonical.encode({**BODY, "mode": "observe"})

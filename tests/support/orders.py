@@ -2,7 +2,7 @@
 
 from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.trust import Role
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 

@@ -8,9 +8,9 @@ import msgspec
 from sidecar.core import canonical
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.support.builders import NOW
 
 
 def successor_bytes(
@@ -59,7 +59,7 @@ def make_successor(
 
 
 def other_keys(role: Role, count: int = 3) -> list[FileSigner]:
-    """Return private keys that no document of `tests/builders.py` contains."""
+    """Return private keys that no document of `tests/support/builders.py` contains."""
     return [builders.signer(role, number) for number in range(101, 101 + count)]
 
 

@@ -1,6 +1,6 @@
 """The output of the commands for long test runs."""
 
-from tests import long_run
+from tests.support import long_run
 
 
 def test_a_table_is_aligned_and_numbers_are_on_the_right():

@@ -3,8 +3,8 @@
 import pytest
 import redis
 
-from tests.tls import Authority, TlsServer
-from tests.valkey import ValkeyServer
+from tests.support.tls import Authority, TlsServer
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

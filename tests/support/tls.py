@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from sidecar.config.sections import PeerAddress
-from tests.valkey import HOST, ValkeyServer
+from sidecar.runtime.config.sections import PeerAddress
+from tests.support.valkey import HOST, ValkeyServer
 
 
 class Authority:

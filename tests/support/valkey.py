@@ -16,8 +16,8 @@ import redis
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-from sidecar.cli.local_fleet.processes import free_ports, valkey_server
-from sidecar.config.sections import PeerAddress
+from sidecar.deployment.local_fleet.processes import free_ports, valkey_server
+from sidecar.runtime.config.sections import PeerAddress
 
 START_TRIES = 3  # somebody else may take the port between our choice and the server's bind
 START_MS = 10_000

@@ -7,13 +7,13 @@ from pathlib import Path
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from sidecar import clock
 from sidecar.authority import public_port
 from sidecar.authority.witness_server import WitnessServer
 from sidecar.core.envelope import PublicKey  # noqa: TC001 - as the class is read
 from sidecar.core.objects.trust import Role
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
 
 
 class RunningWitness:

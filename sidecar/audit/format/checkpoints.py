@@ -9,7 +9,6 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file, bounded_read
 from sidecar.audit.format import segments
 from sidecar.core.instant import WallMs
 from sidecar.core.log import checkpoint, cosignature, note
@@ -17,7 +16,8 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.cosignature import WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import Signer
+from sidecar.runtime.host import atomic_file, bounded_read
+from sidecar.runtime.host.signer import Signer
 
 CHECKPOINT = "checkpoint"
 # Not `checkpoint.…`: temporary and spare files of both are named after the part before the dot.

@@ -15,10 +15,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import bounded_read
 from sidecar.core.log import checkpoint, note, record, tiles
 from sidecar.core.log.tiles import ENTRIES, LENGTH_BYTES, WIDTH
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import bounded_read
 
 TILE = "tile"
 BUNDLE_MAX_BYTES = WIDTH * (record.MAX_BYTES + LENGTH_BYTES)

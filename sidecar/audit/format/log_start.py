@@ -17,13 +17,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, TypeVar
 
-from sidecar import bounded_read
 from sidecar.core import canonical
 from sidecar.core.canonical import Count, Json, Sha256, Strict
 from sidecar.core.log import record
 from sidecar.core.log.merkle import Tree
 from sidecar.core.log.record import FIRST_PREV, StateChangeRecord
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import bounded_read
 
 BASE = "base"
 MAX_BYTES = 16 * 1024

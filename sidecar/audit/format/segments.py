@@ -25,10 +25,10 @@ from dataclasses import dataclass
 from itertools import islice
 from pathlib import Path
 
-from sidecar import atomic_file, bounded_read
 from sidecar.audit.format import exports, log_start
 from sidecar.core.log.record import MAX_BYTES
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import atomic_file, bounded_read
 
 LINE_MAX = MAX_BYTES + 1  # bytes, with the newline
 READ_BYTES = 1024 * 1024

@@ -25,7 +25,7 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import report
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import Signer
+from sidecar.runtime.host.signer import Signer
 
 CONTENT_TYPE = "application/vnd.epochgate.log-upload.v1"
 MAX_BYTES = 1024 * 1024  # twice the size of the largest batch of a sidecar

@@ -10,7 +10,6 @@ import shutil
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from sidecar import bounded_read
 from sidecar.audit.format import checkpoints, log_folders, log_start, segments
 from sidecar.audit.format.no_log_error import NoLogError
 from sidecar.audit.read import lookup, prover, tail
@@ -19,6 +18,7 @@ from sidecar.audit.read.verifier import JournalFault, VerificationReport
 from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import bounded_read
 
 __all__ = [
     "SMALL_FILES", "NoLogError", "claimed_name", "copy", "find", "find_all", "find_distinct",

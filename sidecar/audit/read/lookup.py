@@ -11,9 +11,9 @@ from typing import BinaryIO
 
 import msgspec
 
-from sidecar import bounded_read
 from sidecar.audit.format import exports, segments
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import bounded_read
 
 _END = 2**63  # stands for the index of a line that is not written yet
 

@@ -10,12 +10,12 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Literal
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.core import canonical
 from sidecar.core.canonical import Count, Sha256, Strict
 from sidecar.core.log.record import FIRST_PREV
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import atomic_file
 
 FOLDER = "sinks"  # in the state folder
 MAX_BYTES = 4096

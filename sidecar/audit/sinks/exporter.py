@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Protocol, TypeVar, runtime_checkable
 
 from sidecar.audit.sinks.feed import Entry
-from sidecar.credentials import CredentialError
+from sidecar.runtime.host.credentials import CredentialError
 
 ANSWER_MAX = 200  # characters of a receiver's message that are logged
 

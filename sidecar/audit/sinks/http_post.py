@@ -20,7 +20,7 @@ from http import HTTPStatus
 
 import aiohttp
 
-from sidecar import __version__, credentials
+from sidecar import __version__
 from sidecar.audit.sinks.exporter import (
     RefusedError,
     SinkError,
@@ -28,7 +28,8 @@ from sidecar.audit.sinks.exporter import (
     TooLargeError,
     credential_failure,
 )
-from sidecar.config import sections
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import credentials
 
 ANSWER_BYTES = 64 * 1024  # of a response body; the rest is ignored
 CONNECTIONS = 4

@@ -11,10 +11,10 @@ from sidecar.audit.format import checkpoints, log_start, upload
 from sidecar.audit.sinks.exporter import MissingRecordsError, RefusedError, SinkError, Thread
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.http_post import HttpPost
-from sidecar.config import sections
 from sidecar.core.canonical import Count
 from sidecar.core.log.note import NoteKey
-from sidecar.signer import Signer
+from sidecar.runtime.config import sections
+from sidecar.runtime.host.signer import Signer
 
 _POD_MAX = 320  # characters: a namespace, a slash and the name of a pod
 _REFUSALS: Mapping[int, str] = {

@@ -18,8 +18,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from sidecar.audit.sinks.cursor import Cursor
 from sidecar.audit.sinks.exporter import BadDataError, TooLargeError
 from sidecar.audit.sinks.feed import BATCH_RECORDS, Batch, Entry
-from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.host.clock import Clock
 
 SINGLES = 32  # records at the start of a run that are always tried one by one
 SINGLES_MS = 1_000  # for this long, the further records of a run are tried one by one too

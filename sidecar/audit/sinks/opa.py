@@ -27,8 +27,8 @@ from sidecar import __version__
 from sidecar.audit.sinks.exporter import BadDataError, Thread
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.http_post import HttpPost
-from sidecar.config import sections
 from sidecar.core.log import record
+from sidecar.runtime.config import sections
 
 CONTENT_TYPE = "application/json"
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

@@ -29,11 +29,11 @@ from redis.exceptions import (
 from redis.exceptions import AuthenticationError as NoEntryError
 from redis.exceptions import ConnectionError as LostError
 
-from sidecar import credentials
 from sidecar.audit.sinks.exporter import RefusedError, SinkError, credential_failure
 from sidecar.audit.sinks.feed import Entry
-from sidecar.config import sections, units
 from sidecar.core.peers import redis_keys
+from sidecar.runtime.config import sections, units
+from sidecar.runtime.host import credentials
 
 _SHOWN = 120  # characters of a server's error message
 

@@ -13,10 +13,10 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Literal
 
-from sidecar import atomic_file
 from sidecar.core import canonical
 from sidecar.core.canonical import Count, Json, Strict
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import atomic_file
 
 RANGES_MAX = 256
 MAX_BYTES = RANGES_MAX * 128

@@ -39,9 +39,9 @@ from sidecar.audit.sinks.lag import SinkLag
 from sidecar.audit.sinks.lookahead import Lookahead
 from sidecar.audit.sinks.refusals import RefusedRange
 from sidecar.audit.sinks.signed_size import SignedSize
-from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host.clock import Clock
 
 PAUSE_MIN_S = 0.1
 PAUSE_MAX_S = 5.0

@@ -10,10 +10,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sidecar.audit.format import checkpoints
-from sidecar.clock import Clock
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host.clock import Clock
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -10,7 +10,7 @@ from typing import Final
 
 from sidecar.audit.sinks.exporter import Exporter
 from sidecar.audit.sinks.shipper import LogShipper
-from sidecar.config import sections
+from sidecar.runtime.config import sections
 
 
 class Sink:

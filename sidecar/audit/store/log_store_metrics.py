@@ -4,8 +4,8 @@ from collections import Counter as Tally
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
-from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
+from sidecar.runtime.telemetry import process_metrics
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
 
 _PREFIX = "epochgate_log_store_"
 SERVICES_MAX = 100  # the largest ones; with the shared token, a sender can invent services

@@ -25,7 +25,6 @@ from http import HTTPStatus
 
 from aiohttp import web
 
-from sidecar import atomic_file
 from sidecar.audit.format import upload
 from sidecar.audit.store.shares import ShareError
 from sidecar.audit.store.store import FullError, GapError, Report, Store
@@ -34,6 +33,7 @@ from sidecar.audit.store.tokens import SHARED, Tokens
 from sidecar.core.reason import ProtocolError
 from sidecar.core.request.body.decompression import Decompressor
 from sidecar.core.request.body.problem import UnreadableError
+from sidecar.runtime.host import atomic_file
 
 PATH = "/v1/records"
 REASONS = (

@@ -9,24 +9,25 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, clock
+from sidecar import __version__
+from sidecar.audit.store.log_store_metrics import LogStoreMetrics
 from sidecar.audit.store.receiver import PATH, Receiver
 from sidecar.audit.store.store import Report, Store
 from sidecar.audit.store.tokens import Tokens
 from sidecar.audit.write import journal_folder
-from sidecar.config import read
-from sidecar.config.credential_files import SecretFile
-from sidecar.config.problem import ConfigError
-from sidecar.config.roles.log_store import LogStoreConfig
-from sidecar.processes.parts.credential_renewal import RenewedToken
-from sidecar.processes.parts.ports import listen
-from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
-from sidecar.processes.start import finish_start
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.processes.system import state_folder
-from sidecar.processes.system.signals import Shutdown
-from sidecar.telemetry import http_server, logs, status_port
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config import read
+from sidecar.runtime.config.credential_files import SecretFile
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.roles.log_store import LogStoreConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.process import state_folder
+from sidecar.runtime.process.credential_renewal import RenewedToken
+from sidecar.runtime.process.ports import listen
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start import finish_start
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import http_server, logs, status_port
+from sidecar.runtime.telemetry.logs import Log
 
 DELETE_PERIOD_S = 60.0
 _EXPECTED = ("new log", "deleted", "pruned")

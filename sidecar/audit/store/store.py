@@ -16,15 +16,15 @@ from collections.abc import Callable
 from itertools import count
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.audit.format import checkpoints
 from sidecar.audit.format.upload import Upload
 from sidecar.audit.store import retention, stored_log
 from sidecar.audit.store.retention import Deletable
 from sidecar.audit.store.shares import HOUR_MS, ShareError, Shares
 from sidecar.audit.store.stored_log import FILE_BYTES, ConflictError, StoredLog
-from sidecar.config.roles.log_store import LogStoreConfig
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.config.roles.log_store import LogStoreConfig
+from sidecar.runtime.host import atomic_file
 
 LOGS, SET_ASIDE = "logs", "_set-aside"  # the name of a service cannot begin with `_`
 RESERVE_BYTES = 4 * 1024 * 1024  # stays free on the volume, because pruning writes a file too

@@ -24,7 +24,6 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import atomic_file
 from sidecar.audit.format import checkpoints, log_start, segments, upload
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.audit.format.log_start import SegmentBoundary
@@ -33,6 +32,7 @@ from sidecar.core import canonical
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import atomic_file
 
 SOURCE, POSITION, CONFLICT, START_PREFIX = "source", "position", "conflict", "start-"
 SEGMENT_STEP_MAX = 4  # a log can contain empty segments, but not many in a row

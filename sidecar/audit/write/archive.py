@@ -8,10 +8,10 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.audit.format import checkpoints, log_start, segments
 from sidecar.audit.read import tail
 from sidecar.core import canonical
+from sidecar.runtime.host import atomic_file
 
 
 class ArchiveError(Exception):

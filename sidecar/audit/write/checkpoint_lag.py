@@ -25,13 +25,13 @@ from pathlib import Path
 from sidecar.audit.format import checkpoints
 from sidecar.audit.news import News
 from sidecar.audit.write.journal import Journal
-from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.cosignature import WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host.clock import Clock
 
 PERIOD_S = 0.1
 MARKS_MAX = 1024

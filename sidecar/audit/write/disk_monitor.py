@@ -20,7 +20,6 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.news import News
 from sidecar.audit.write import disk_usage, early_prune, holds, space_forecast
@@ -29,10 +28,11 @@ from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.prune import Pruner
 from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
-from sidecar.clock import Clock
-from sidecar.config import sections
 from sidecar.core.decision.gate import Gate
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.clock import Clock
 
 TICK_S = 0.25  # time between two measurements while the gate is closed or about to close
 TIGHT_PERIOD_S = 1.0

@@ -21,15 +21,15 @@ from typing import Literal
 
 import msgspec
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.format.log_start import SegmentBoundary
 from sidecar.audit.sinks import cursor, refusals
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
-from sidecar.bounded_read import BESIDE_LOG
-from sidecar.config import sections
 from sidecar.core.canonical import Json
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.bounded_read import BESIDE_LOG
 
 TARGET_PERCENT = 75
 REQUEST_PREFIX = "prune-"

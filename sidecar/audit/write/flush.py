@@ -9,9 +9,9 @@ import os
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.format.segments import NoSpaceError
+from sidecar.runtime.host import atomic_file
 
 
 @dataclass(frozen=True, slots=True)

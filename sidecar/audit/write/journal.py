@@ -29,7 +29,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import NoReturn
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.format.segments import NoSpaceError
 from sidecar.audit.write import journal_folder
@@ -38,7 +37,8 @@ from sidecar.audit.write.recovery import Recovery, read_journal, recovered_recor
 from sidecar.core.instant import Now
 from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
-from sidecar.signer import Signer
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.signer import Signer
 
 FLUSHES_BEFORE_RETRY = 64  # after a segment could not be created for lack of space
 

@@ -5,13 +5,13 @@ import fcntl
 import os
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.write.recovery import Recovery
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.log.note import NoteKey
-from sidecar.signer import Signer
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.signer import Signer
 
 LOCK = "lock"
 

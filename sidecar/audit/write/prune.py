@@ -28,7 +28,6 @@ from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from sidecar import atomic_file
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart, SegmentBoundary
 from sidecar.audit.subjects import recorded_keys
@@ -39,6 +38,7 @@ from sidecar.core.canonical import Json
 from sidecar.core.log import record
 from sidecar.core.log.record import Record
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import atomic_file
 
 T = TypeVar("T")
 

@@ -18,8 +18,8 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from sidecar import atomic_file, bounded_read
 from sidecar.audit.format import segments
+from sidecar.runtime.host import atomic_file, bounded_read
 
 FILE = "ages"
 _TIME_FIELD = b',"ts":'  # only texts and the version follow it in a record

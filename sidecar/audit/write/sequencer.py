@@ -24,7 +24,6 @@ import contextlib
 from collections.abc import Callable, Coroutine
 from dataclasses import dataclass, field, replace
 
-from sidecar import atomic_file as durable
 from sidecar.audit.format import checkpoints
 from sidecar.audit.format.log_start import SegmentBoundary
 from sidecar.audit.write.disk_usage import Space
@@ -32,14 +31,15 @@ from sidecar.audit.write.flush import Flush
 from sidecar.audit.write.holds import DISK_BEHIND, DISK_FULL, UNWRITABLE
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.last_step import run_with_last_step
-from sidecar.clock import Clock
-from sidecar.config import sections
 from sidecar.core.decision.snapshot import Hold
 from sidecar.core.instant import NS_PER_MS, NS_PER_US, Now
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.reason import Reason
-from sidecar.signer import Signer
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import atomic_file as durable
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.signer import Signer
 
 BATCH_RECORDS = 256  # hashed in one batch: takes about half a millisecond of the event loop
 BACKLOG_MAX = 65_536  # records, some 60 MB

@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from sidecar import bounded_read
 from sidecar.audit_report.filing.layout import SUMS
+from sidecar.runtime.host import bounded_read
 
 LINE_MAX_BYTES = 4096
 

@@ -9,12 +9,12 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import bounded_read, saved_text
 from sidecar.audit.read import journal_set
 from sidecar.audit_report import governance
 from sidecar.audit_report.filing import layout, stored
 from sidecar.audit_report.logs import remembered
 from sidecar.audit_report.request import Progress, ReportError, of_log
+from sidecar.runtime.host import bounded_read, saved_text
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@ import json
 from collections.abc import Iterator
 from itertools import zip_longest
 
-from sidecar import escape
+from sidecar.core import escape
 
 QUOTED_MAX = 80  # characters of one value
 

@@ -5,7 +5,6 @@ from typing import TypeVar
 
 import msgspec
 
-from sidecar import bounded_read, escape, file_kind, saved_text
 from sidecar.audit.format import log_folders
 from sidecar.audit_report import governance
 from sidecar.audit_report.filing import layout
@@ -15,12 +14,14 @@ from sidecar.audit_report.logs.remembered import Remembered
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Progress, ReportError, of_log
 from sidecar.authority.evidence import trust_chain
+from sidecar.core import escape
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.explain import requirement_results
 from sidecar.explain.requirement_results import Results
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import bounded_read, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
 
 T = TypeVar("T")
 

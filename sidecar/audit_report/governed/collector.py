@@ -8,7 +8,7 @@ from sidecar.audit_report.governed.known_epochs import KnownEpochs
 from sidecar.audit_report.governed.section import Replay, ReplayGroup, Section
 from sidecar.audit_report.period import Period
 from sidecar.core.log.record import DecisionRecord, Record
-from sidecar.explain.replay.signed_replay import Finding, SignedReplay, SignedRules
+from sidecar.policy.replay.signed_replay import Finding, SignedReplay, SignedRules
 
 GROUPS_MAX = 200  # in each list of the replay; one more group then counts the rest
 

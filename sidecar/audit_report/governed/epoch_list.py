@@ -17,7 +17,7 @@ from sidecar.core.objects.epoch import BASELINE, Predicate
 from sidecar.core.objects.services import Entry
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
-from sidecar.explain.policy.loosening import list_loosening
+from sidecar.policy.diff.loosening import list_loosening
 
 ENTRIES_MAX = 100  # listed for one epoch
 CHANGES_MAX = 50  # listed for one epoch, of each of the two kinds

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
-from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints
 from sidecar.core.log import checkpoint, proof_bundle
 from sidecar.core.reason import ProtocolError
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
 
 FILE_MAX_BYTES = 32 * 1024 * 1024  # about 300,000 receipts
 PEER_SUFFIX = ".peer-checkpoints"  # of a file with the checkpoints that a peer returned

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import TypeAlias
 
-from sidecar import escape
+from sidecar.core import escape
 
 _WITHOUT_END = frozenset(("br", "input", "link", "meta"))
 # A line break after these elements keeps the file readable, and changes nothing on the page.

@@ -16,11 +16,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from sidecar import atomic_file
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import epoch
 from sidecar.core.peers.content_store import LINKS_MAX
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import atomic_file
 
 OLD_BLOBS_MAX_BYTES = 32 * 1024 * 1024
 

@@ -22,8 +22,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 PERIOD_S = 0.25
 REFILL_PERIODS = 8  # peers are checked every two seconds

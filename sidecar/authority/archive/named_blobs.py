@@ -13,7 +13,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import profile
 from sidecar.core.rules.enforcement import FindBlob
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 
 def list_named(predicates: Iterable[Predicate], find: FindBlob) -> dict[str, int]:

@@ -7,8 +7,8 @@ import asyncio
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.authority.evidence import folder
+from sidecar.runtime.host import atomic_file
 
 PERIOD_S = 1.0
 

@@ -15,13 +15,13 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
-from sidecar import bounded_read
 from sidecar.authority import state_file
 from sidecar.authority.instances import day_list
 from sidecar.core import canonical, envelope
 from sidecar.core.issuer import state
 from sidecar.core.objects import epoch
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import bounded_read
 
 LOG = "governance"
 ASIDE = f"{LOG}-aside-"

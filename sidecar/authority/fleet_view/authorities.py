@@ -3,11 +3,11 @@
 from collections.abc import Mapping, Sequence
 
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view.instances import Instance
 from sidecar.core.instant import Now
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch, Beats, BeatsRead
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.fleet_view.instances import Instance
 
 
 def beats_read(sent: Now, by_peer: Mapping[str, Beats], trust: Trust) -> BeatsRead:

@@ -4,12 +4,16 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view.instances import UNKNOWN, Instance
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.core.decision import faults
 from sidecar.core.lease.authority_watch import Authority, AuthorityWatch
 from sidecar.core.reason import BY_CODE, Reason
-from sidecar.fleet_view.instances import UNKNOWN, Instance
-from sidecar.fleet_view.names import list_names
-from sidecar.telemetry.diagnosis.problems import CLOCK_ADVICE, describe_offset, describe_silence
+from sidecar.runtime.telemetry.diagnosis.problems import (
+    CLOCK_ADVICE,
+    describe_offset,
+    describe_silence,
+)
 
 # These reasons come with any lost lease. Another reason in the same report says more.
 CONSEQUENCES = frozenset(

@@ -2,17 +2,17 @@
 
 from functools import partial
 
-from sidecar import clock
 from sidecar.authority import witness_server
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.witness_server import WitnessServer
-from sidecar.config.sections import AuthorityConfig
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer import governance
 from sidecar.core.objects.trust import Role
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.signer import Signer
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config.sections import AuthorityConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry.logs import Log
 
 
 def open_witness(

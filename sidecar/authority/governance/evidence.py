@@ -6,7 +6,6 @@ from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
-from sidecar import clock
 from sidecar.authority.evidence import trust_chain
 from sidecar.authority.evidence.envelope_keeper import EnvelopeKeeper
 from sidecar.authority.evidence.folder import GovernanceFolder
@@ -15,8 +14,9 @@ from sidecar.authority.instances.list_folder import ListFolder
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.key_files import KeyFile
 from sidecar.core.envelope import KeyId, PublicKey
-from sidecar.sync.peer_reads import PeerLike
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_reads import PeerLike
+from sidecar.runtime.telemetry.logs import Log
 
 
 class EvidenceKeeper:

@@ -15,16 +15,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import atomic_file, clock
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.write.recovery import read_journal
+from sidecar.authority.governance.governance_log import export_tiles
 from sidecar.core.envelope import PublicKey
 from sidecar.core.issuer.governance_history import LogCopy, open_checkpoint
 from sidecar.core.log import checkpoint, note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.parts.governance_log import export_tiles
+from sidecar.runtime.host import atomic_file, clock
 
 FOLDER = "governance"
 ASIDE = f"{FOLDER}-aside-"

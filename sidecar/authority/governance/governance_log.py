@@ -1,6 +1,6 @@
 """Appends to a governance log, and publishes it as tiles.
 
-`processes/governance/keeper.py` decides which log is continued, and when.
+`authority/governance/keeper.py` decides which log is continued, and when.
 
 * An entry counts when it is on the disk under a signed checkpoint. `record` waits for that at most
   `WAIT_S`, so that a disk that hangs does not delay the publication of halts.
@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import __version__, clock
+from sidecar import __version__
 from sidecar.audit.format import segments
 from sidecar.audit.read import prover
 from sidecar.audit.read.prover import NotYetError
@@ -25,7 +25,6 @@ from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
 from sidecar.authority.issuer_driver import RecordError
-from sidecar.config import sections
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.issuer import governance, governance_history
 from sidecar.core.issuer.events import Entry
@@ -33,10 +32,12 @@ from sidecar.core.log import tiles
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry.logs import Log
 
 TILES = "tiles"
 WAIT_S = 1.0

@@ -19,6 +19,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
+from sidecar.authority.governance import folder as folders
+from sidecar.authority.governance.folder import LocalLog
+from sidecar.authority.governance.governance_log import TILES, WAIT_S, GovernanceLog
 from sidecar.authority.governance_peers import GovernancePeers, StoredLog
 from sidecar.authority.issuer_driver import RecordError
 from sidecar.core.issuer import governance, governance_history
@@ -27,13 +30,10 @@ from sidecar.core.issuer.governance import GovernanceTracker
 from sidecar.core.issuer.governance_history import LogCopy
 from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.governance import folder as folders
-from sidecar.processes.governance.folder import LocalLog
-from sidecar.processes.parts.governance_log import TILES, WAIT_S, GovernanceLog
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.signer import FileSigner
-from sidecar.sync.peer_reads import PeerLike
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.sync.peer_reads import PeerLike
+from sidecar.runtime.telemetry.logs import Log
 
 FOLLOW_S = 0.5
 STORE_S = 0.5  # longest time that a beat waits for the copies on the peers

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
-from sidecar.bounded_read import KIB, MIB
 from sidecar.core.objects.trust import Quorum
+from sidecar.runtime.host.bounded_read import KIB, MIB
 
 WARNING_SHARE = 0.5  # also in deploy/prometheus/alerts.yaml
 REFUSAL_SHARE = 0.9

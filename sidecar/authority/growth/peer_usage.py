@@ -10,7 +10,6 @@ import re
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import suppress
 
-from sidecar import clock
 from sidecar.authority.growth import limits
 from sidecar.authority.growth.limits import Limit, Usage
 from sidecar.core.issuer import governance
@@ -21,9 +20,10 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.replies import BatchReply
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 READ_MAX_S = 5.0  # for one peer
 BATCH_KEYS = 2_000

@@ -19,8 +19,8 @@ from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 PERIOD_S = 300.0
 LIFETIME_MS = 900_000  # of the figures on the peers

@@ -15,9 +15,9 @@ from sidecar.core.issuer.reading.batches import values_in
 from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_failures import CANNOT_LIST
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_failures import CANNOT_LIST
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 NOTE_BYTES = 600  # a checkpoint with the longest possible name has about 450
 SHARED_MAX_BYTES = 8 * 1024 * 1024

@@ -25,8 +25,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import ProtocolError
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 URGENT_MAX = 512  # logs in one round, of instances that are new or gone
 ROUTINE_MAX = 64  # and of the others

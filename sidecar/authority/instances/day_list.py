@@ -14,7 +14,6 @@ from typing import Annotated
 
 import msgspec
 
-from sidecar import bounded_read, signer
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Count, Name, Sha256, Strict, Text
 from sidecar.core.envelope import KeyId, PublicKey
@@ -22,6 +21,7 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.report import Instance
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.runtime.host import bounded_read, signer
 
 PAYLOAD_TYPE = "application/vnd.epochgate.instances.v1+json"
 TYPE = "urn:epochgate:instances:v1"

@@ -22,7 +22,6 @@ from sidecar.authority.instances.checkpoint_reader import CheckpointReader, Watc
 from sidecar.authority.instances.day_list import DAY_MS, Previous
 from sidecar.authority.instances.list_folder import ListFolder
 from sidecar.authority.instances.tracker import DayTracker
-from sidecar.clock import Clock
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.instant import Now
 from sidecar.core.issuer.events import Condition
@@ -30,8 +29,9 @@ from sidecar.core.issuer.fleet import Fleet, Member
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.signer import Signer
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 LOOK_S = 0.5
 LOOK_INSTANCES = 8192  # a larger fleet is looked at less often, because each look walks all of it

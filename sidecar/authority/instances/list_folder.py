@@ -12,13 +12,13 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.authority.instances import day_list
 from sidecar.authority.instances.day_list import DayList, Previous
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import Signer
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.signer import Signer
 
 RESERVE_MAX_BYTES = 64 * 1024 * 1024  # or a tenth of a small disk
 

@@ -23,10 +23,10 @@ from sidecar.authority.instances.day_list import (
     Surplus,
 )
 from sidecar.authority.instances.service_shares import ServiceShares
-from sidecar.config.keys import WORKERS_MAX
 from sidecar.core.issuer import fleet
 from sidecar.core.log import checkpoint, merkle
 from sidecar.core.objects.report import ReportBody
+from sidecar.runtime.config.keys import WORKERS_MAX
 
 INSTANCES_MAX = 3 * fleet.INSTANCES_MAX // 2  # of one service in a day; twice as many in all
 LOGS_MAX = 2 * INSTANCES_MAX

@@ -21,12 +21,12 @@ from sidecar.authority.signing.epoch_plan import (
     ServiceEntries,
 )
 from sidecar.authority.signing.service_entries import changed_services
-from sidecar.config import units
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.services import Entry
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.profile import BASELINE
+from sidecar.runtime.config import units
 
 SHORT = 16  # digits of a digest that are shown
 

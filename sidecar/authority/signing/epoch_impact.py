@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from sidecar.authority.signing.epoch_plan import EpochPlan, LostBlobError
-from sidecar.config.units import show_duration
 from sidecar.core import canonical
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.epoch import Runtime
@@ -20,6 +19,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import Policy, PolicyBody
 from sidecar.core.rules.rollout import rollout_variant
+from sidecar.runtime.config.units import show_duration
 
 DEFAULT_CHECKPOINT_PERIOD_MS = 1_000
 SHORT_LIFE_MS = 3_600_000  # `--not-after 6m` may have been meant as six months

@@ -14,7 +14,7 @@ from sidecar.core.objects.epoch import NO_DEMANDS, PolicyRef, ProfileRef, Routes
 from sidecar.core.objects.services import NO_ENTRY, Entry
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.profile import BASELINE, Profile
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 FIRST_LIFE_MS = 365 * 86_400_000  # of a domain's first epoch; the same as of a trust document
 

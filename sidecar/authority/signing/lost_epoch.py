@@ -16,9 +16,9 @@ from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Trust
-from sidecar.sync import peer_failures
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_failures
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 NEXT_STEP = (
     "a new epoch would get a number that is already used; start an authority with its state "

@@ -14,7 +14,6 @@ from typing import Literal
 
 from msgspec import UNSET
 
-from sidecar import signer
 from sidecar.authority.signing import epoch_plan
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.core import canonical, envelope
@@ -31,8 +30,9 @@ from sidecar.core.objects.trust import LogHead, Role, Trust, TrustRef
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.epoch_removals import EpochInventory, find_removals
-from sidecar.signer import Signer
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 ScopeKind = Literal["global", "service", "route", "model", "tool", "tenant", "instance", "drill"]
 

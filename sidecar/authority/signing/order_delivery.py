@@ -11,8 +11,8 @@ from collections.abc import Callable, Sequence
 from sidecar.authority.signing import peer_objects
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
-from sidecar.sync.peer_failures import OK
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync.peer_failures import OK
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 # Sidecars of version 0.1.0 accept 4,096 bytes for the content and the name of the channel together.
 HINTED_MAX_BYTES = 3_900

@@ -24,9 +24,9 @@ from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 TRUSTS_PER_READ = 16
 

@@ -28,9 +28,9 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_failures
-from sidecar.sync.peer_failures import OK, CeremonyError
-from sidecar.sync.peer_reads import (
+from sidecar.runtime.sync import peer_failures
+from sidecar.runtime.sync.peer_failures import OK, CeremonyError
+from sidecar.runtime.sync.peer_reads import (
     PeerLike,
     answering,
     read_each,

@@ -22,9 +22,9 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 COUNT_MAX_BYTES = 1024  # of a reply with a number, or with an error
 

@@ -11,7 +11,7 @@ Rules:
 from collections.abc import Mapping, Sized
 
 from sidecar.core.objects.trust import Quorum
-from sidecar.sync.peer_failures import OK, explain_failures
+from sidecar.runtime.sync.peer_failures import OK, explain_failures
 
 
 def has_several(peers: Sized, quorum: Quorum) -> bool:

@@ -12,8 +12,8 @@ from sidecar.core.objects.services import NO_ENTRY, Entry
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import epoch_removals, profile, routes
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 BATCH_MAX_BYTES = 3 * 1024 * 1024  # of the blobs in one reply
 

@@ -25,8 +25,8 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import Signer
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 
 @dataclass(frozen=True, slots=True)

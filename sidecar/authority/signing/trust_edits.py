@@ -19,7 +19,7 @@ from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Key, Revoked, Role, RoleKeys, TrustBody
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 KEY_ID_LETTERS_MIN = 8  # digits of a key ID that a person must type
 DRAFT_MAX_BYTES = trust.MAX_BYTES - 2048  # the rest is for floors, which are added last

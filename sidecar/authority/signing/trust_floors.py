@@ -29,8 +29,8 @@ from sidecar.core.objects.trust import Floors, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 
 @dataclass(frozen=True, slots=True)

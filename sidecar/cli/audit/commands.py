@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import journal_set, lookup, prover, tail
 from sidecar.audit.read.prover import NotYetError, PrunedError
@@ -30,18 +31,17 @@ from sidecar.cli.options.journal_options import (
     progress_reporter,
     read_log_keys,
 )
-from sidecar.cli.output import console
-from sidecar.cli.output.console import (
+from sidecar.cli.proof import get
+from sidecar.core.log import record
+from sidecar.core.log.note import NoteKey
+from sidecar.core.reason import ProtocolError
+from sidecar.terminal import (
     BAD_DATA,
     UNAVAILABLE,
     UNVERIFIABLE,
     VERIFICATION_FAILED,
     CliError,
 )
-from sidecar.cli.proof import get
-from sidecar.core.log import record
-from sidecar.core.log.note import NoteKey
-from sidecar.core.reason import ProtocolError
 
 FOLLOW_S = 0.25
 
@@ -137,8 +137,8 @@ def export(folder: Path, to: Path, keys: tuple[str, ...], key_file: Path | None)
             raise CliError(f"not exported: {journal}: {error}; {hint}", UNVERIFIABLE) from None
         except ProtocolError as error:
             raise CliError(f"not exported: {journal}: {error}", VERIFICATION_FAILED) from None
-        console.show_progress("")
-        console.print_text(f"{exported.size} records of {exported.origin}: {place}")
+        terminal.show_progress("")
+        terminal.print_text(f"{exported.size} records of {exported.origin}: {place}")
 
 
 def _is_below(log: Path, to: Path, folder: Path) -> bool:
@@ -176,9 +176,9 @@ def _print_line(line: bytes, output: str) -> None:
     try:
         entry = record.parse(line)
     except ProtocolError as error:
-        console.print_text(f"not a record: {error.detail}", err=True)
+        terminal.print_text(f"not a record: {error.detail}", err=True)
         return
     if output == "json":
-        console.print_record(line)
+        terminal.print_record(line)
     else:
-        console.print_text(format_record(entry))
+        terminal.print_text(format_record(entry))

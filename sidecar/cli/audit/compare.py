@@ -6,6 +6,7 @@ from pathlib import Path
 import click
 import msgspec
 
+from sidecar import terminal
 from sidecar.audit.read import journal_set
 from sidecar.audit_report.logs import decision_ids
 from sidecar.audit_report.logs.collector import Collector
@@ -25,8 +26,7 @@ from sidecar.cli.options.journal_options import (
 )
 from sidecar.cli.options.log_files import STANDARD_INPUT, open_text
 from sidecar.cli.options.period_options import period_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, DIFFERENT, VERIFICATION_FAILED, CliError
+from sidecar.terminal import BAD_DATA, DIFFERENT, VERIFICATION_FAILED, CliError
 
 SHOWN_MAX = 10  # IDs of one kind, and processes without a log, in the text
 EXAMPLES = """\b
@@ -77,13 +77,13 @@ def compare(
     for log in collector.logs:
         comparer.begin_log(log.name)
         collector.read(log, lambda: comparer.add, progress_reporter(), after_fault=comparer.add)
-    console.show_progress("")
+    terminal.show_progress("")
     section = collector.section()
     result = comparer.comparison(section.logs)
     is_changed = any(reason.kind in _CHANGED for reason in section.reasons)
     word = "failed" if is_changed else "different" if result.differs else "same"
     if output == "json":
-        console.print_json({
+        terminal.print_json({
             "result": word, "ids": listed.count, "repeated": listed.repeated,
             "lines_without_id": listed.lines_without, **msgspec.to_builtins(result),
             "verdict": section.verdict, "completeness": msgspec.to_builtins(section),
@@ -91,14 +91,14 @@ def compare(
     else:
         _print_comparison(word, listed, result, section)
     statuses = {"failed": VERIFICATION_FAILED, "different": DIFFERENT}
-    click.get_current_context().exit(statuses.get(word, console.OK))
+    click.get_current_context().exit(statuses.get(word, terminal.OK))
 
 
 def _read_ids(path: Path) -> ListedIds:
     name = "standard input" if path == STANDARD_INPUT else str(path)
     with open_text(path, name, "`epochgate audit compare -`") as text:
         listed = decision_ids.find_ids(
-            text, lambda lines: console.show_progress(f"{name}: {lines:,} lines")
+            text, lambda lines: terminal.show_progress(f"{name}: {lines:,} lines")
         )
     if listed.lines_without and not listed.count:
         raise CliError(
@@ -110,7 +110,7 @@ def _read_ids(path: Path) -> ListedIds:
 
 
 def _print_comparison(word: str, listed: ListedIds, result: Comparison, section: Section) -> None:
-    console.print_text(
+    terminal.print_text(
         f"{word}: the file has {counted(listed.count, 'ID')}; {result.matched - result.observed:,} "
         f"permitted; {result.observed:,} let through, only observed"
     )
@@ -120,7 +120,7 @@ def _print_comparison(word: str, listed: ListedIds, result: Comparison, section:
         _print_ids(f"without a record: {group.why}{where if logs else ''}", group.ids)
     if others := result.without_record[SHOWN_MAX:]:
         count = sum(len(group.ids) for group in others)
-        console.print_text(
+        terminal.print_text(
             f"{counted(count, 'ID')} of other processes without a record; use -o json"
         )
     _print_ids("in the file, but denied", result.denied)
@@ -128,22 +128,22 @@ def _print_comparison(word: str, listed: ListedIds, result: Comparison, section:
     _print_ids("permitted and sent, but not in the file", result.not_listed)
     _print_ids("permitted and not in the file, but without an outcome so far", result.not_ended)
     for remark in _remarks(listed, result):
-        console.print_text(f"remark: {remark}")
-    console.print_text("", "Whether the logs are complete:")
+        terminal.print_text(f"remark: {remark}")
+    terminal.print_text("", "Whether the logs are complete:")
     print_verdict(section)
 
 
 def _print_ids(title: str, differences: Sequence[Difference]) -> None:
     if differences:
-        console.print_text(f"{counted(len(differences), 'ID')} {title}")
+        terminal.print_text(f"{counted(len(differences), 'ID')} {title}")
     for one in differences[:SHOWN_MAX]:
         line = None if one.line is None else f"line {one.line}"
         when = None if one.time_ms is None else format_time(one.time_ms)
-        console.print_text(
+        terminal.print_text(
             "  " + "  ".join(filter(None, (one.id, line, when, one.reason, one.log)))
         )
     if len(differences) > SHOWN_MAX:
-        console.print_text(f"  and {len(differences) - SHOWN_MAX:,} more; use -o json to see all")
+        terminal.print_text(f"  and {len(differences) - SHOWN_MAX:,} more; use -o json to see all")
 
 
 def _remarks(listed: ListedIds, result: Comparison) -> list[str]:

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.options.common_options import text_output_option
 from sidecar.cli.options.subject_options import DIGEST_KEYS, make_digests
-from sidecar.cli.output import console
 
 EXAMPLE = """\b
 Example:
@@ -29,6 +29,6 @@ def digest(name: str, digest_keys: tuple[Path, ...], output: str) -> None:
         raise click.UsageError("name the file with the key of the sidecars with --digest-key")
     digests = make_digests("subject", name, digest_keys)
     if output == "json":
-        console.print_json([{"key_id": one.key_id, "subject_h": one.value} for one in digests])
+        terminal.print_json([{"key_id": one.key_id, "subject_h": one.value} for one in digests])
     else:
-        console.print_text(*digests)
+        terminal.print_text(*digests)

@@ -6,12 +6,12 @@ from pathlib import Path
 import click
 import msgspec
 
+from sidecar import terminal
 from sidecar.audit.read import journal_set
 from sidecar.audit.read.lineage import Relative, find_relatives
 from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
 from sidecar.cli.options.journal_options import format_record, progress_reporter
-from sidecar.cli.output import console
-from sidecar.cli.output.console import print_json
+from sidecar.terminal import print_json
 
 INDENT = "  "
 
@@ -34,12 +34,12 @@ def lineage(
     """
     journals = journal_set.find_distinct(folders)
     relatives = find_relatives(journals, decision_id, progress_reporter())
-    console.show_progress("")
+    terminal.show_progress("")
     if output == "json":
         print_json([_relative_json(relative) for relative in relatives])
     else:
         for relative in relatives:
-            console.print_text(_format_relative(relative, decision_id))
+            terminal.print_text(_format_relative(relative, decision_id))
     is_recorded = any(
         relative.record is not None for relative in relatives if relative.decision_id == decision_id
     )

@@ -13,20 +13,21 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import journal_set
 from sidecar.audit.write import archive, early_prune
 from sidecar.audit.write.archive import ArchiveError
 from sidecar.cli.options.common_options import DURATION, FILE, text_output_option
 from sidecar.cli.options.journal_options import MB
-from sidecar.cli.output import console, questions
-from sidecar.cli.output.console import BAD_DATA, TIMED_OUT, UNAVAILABLE, CliError
-from sidecar.config import read
-from sidecar.config.sections import SidecarConfig
+from sidecar.cli.output import questions
 from sidecar.core import canonical
 from sidecar.core.instant import boot_after, ms_until
 from sidecar.core.log import record
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, TIMED_OUT, UNAVAILABLE, CliError
 
 POLL_S = 0.1
 
@@ -106,9 +107,9 @@ def prune(
         raise CliError(f"not archived: {error}; use a new folder for --archive", BAD_DATA) from None
     deadline = boot_after(clock.now().boot, timeout_ms)
     while (waiting := _waiting(logs)) and ms_until(deadline, clock.now().boot) > 0:
-        console.show_progress("waiting for the sidecar ...")
+        terminal.show_progress("waiting for the sidecar ...")
         time.sleep(POLL_S)
-    console.show_progress("")
+    terminal.show_progress("")
     _print_logs(logs, output)
     if waiting:
         raise CliError(
@@ -157,7 +158,7 @@ def _request_pruning(log: _Log, state_dir: Path) -> Iterator[None]:
         except FileNotFoundError:
             continue  # the sidecar has pruned it by itself
         early_prune.write_request(request, log.archive)
-        console.show_progress(f"{path}")
+        terminal.show_progress(f"{path}")
         yield
 
 
@@ -184,6 +185,6 @@ def _print_logs(logs: list[_Log], output: str) -> None:
         else:
             result = f"deleted {count:,} records so far"
         copied = "" if log.archive is None else f"copied to {log.archive}; "
-        console.print_text(f"{log.folder}: {copied}{result}")
+        terminal.print_text(f"{log.folder}: {copied}{result}")
     if output == "json":
-        console.print_json({"logs": rows})
+        terminal.print_json({"logs": rows})

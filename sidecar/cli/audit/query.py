@@ -5,19 +5,19 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.read.query import Stats
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.audit.search import Search, search_options
 from sidecar.cli.options.common_options import text_output_option
 from sidecar.cli.options.journal_options import MB, format_record, format_time
-from sidecar.cli.output import console
-from sidecar.cli.output.console import print_json, table
 from sidecar.cli.output.state_changes import quote, reason_name
 from sidecar.core.rules.enforcement import LET_THROUGH
-from sidecar.fleet_view.names import list_names
+from sidecar.terminal import print_json, table
 
 UNVERIFIED = "not verified; see: epochgate audit verify"
 NOT_RECORDED = (
@@ -55,12 +55,12 @@ def query(context: click.Context, *, search: Search, limit: int | None, output: 
     """
     shown, totals = 0, Stats()
     for line, entry in search.records(totals):
-        console.show_progress("")
+        terminal.show_progress("")
         if output == "json":
-            console.print_record(line)
+            terminal.print_record(line)
         else:
             where = f" at={quote(entry.inst)}" if len(search.logs) > 1 else ""
-            console.print_text(format_record(entry) + where)
+            terminal.print_text(format_record(entry) + where)
         shown += 1
         if shown == limit:
             break
@@ -92,7 +92,7 @@ def stats(search: Search, output: str) -> None:
         )
         return
     _print_stats(totals)
-    console.print_text(f"not recorded: {'; '.join(NOT_RECORDED)}")
+    terminal.print_text(f"not recorded: {'; '.join(NOT_RECORDED)}")
     for usage in usages.items():
         _print_usage(*usage)
 
@@ -127,9 +127,9 @@ def _print_usage(journal: Path, measured: _Usage) -> None:
     use, count, start = measured
     disk_mb = f"{use.used_bytes / MB:,.1f} MB, {use.free_bytes / MB:,.1f} MB free"
     kind = "export" if segments.is_export(journal) else f"segments: {count}"
-    console.print_text(f"{journal}: {kind}, {disk_mb}")
+    terminal.print_text(f"{journal}: {kind}, {disk_mb}")
     if start.pruned:
-        console.print_text(
+        terminal.print_text(
             f"  pruned: records 0 to {start.pruned - 1}, as record {start.record} confirms; "
             f"the first segment is {segments.name(start.boundary.segment)}"
         )
@@ -138,9 +138,9 @@ def _print_usage(journal: Path, measured: _Usage) -> None:
 def _print_stats(totals: Stats) -> None:
     total = sum(totals.records.values())
     if not total:
-        console.print_text("no record matches")
+        terminal.print_text("no record matches")
         return
-    console.print_text(
+    terminal.print_text(
         f"{total:,} records, {format_time(totals.first)} to {format_time(totals.last)}; "
         + UNVERIFIED
     )
@@ -155,19 +155,19 @@ def _print_stats(totals: Stats) -> None:
         table(("decision", "reason", "route", "count", "share"), rows)
     ended = ", ".join(f"{count:,} {kind}" for kind, count in totals.ended.items() if count)
     if ended:
-        console.print_text(f"ended: {ended}")
+        terminal.print_text(f"ended: {ended}")
     for line in (*_describe_counted_denials(totals), *_describe_requests(totals)):
-        console.print_text(line)
+        terminal.print_text(line)
     if totals.buckets:
-        console.print_text(f"permitted requests took: {_describe_durations(totals)}")
+        terminal.print_text(f"permitted requests took: {_describe_durations(totals)}")
     if (minute := totals.rate.busiest) is not None:
-        console.print_text(
+        terminal.print_text(
             f"busiest minute: {minute.per_s:,.2f} permitted requests/s at "
             f"{format_time(minute.start_ms)}, without those of benchmarks"
         )
     others = {kind: n for kind, n in totals.records.items() if kind not in ("decision", "outcome")}
     if others:
-        console.print_text(
+        terminal.print_text(
             "also: " + ", ".join(f"{count:,} {kind}" for kind, count in others.items())
         )
 

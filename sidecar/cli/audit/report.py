@@ -12,7 +12,7 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from sidecar import __version__, clock, escape
+from sidecar import __version__, terminal
 from sidecar.audit.subjects.digest import KeyedDigest
 from sidecar.audit_report import check
 from sidecar.audit_report.document import Summary
@@ -30,9 +30,10 @@ from sidecar.cli.options.remembered_options import (
     remembered_options,
 )
 from sidecar.cli.options.subject_options import subject_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
+from sidecar.core import escape
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
 
 EXAMPLES = """\b
 Examples:
@@ -152,29 +153,29 @@ def _progress() -> Iterator[Progress]:
         nonlocal shown_ns
         if (now_ns := clock.now().boot) - shown_ns >= period_ns:
             shown_ns = now_ns
-            console.show_progress(text) if is_terminal else console.print_text(text, err=True)
+            terminal.show_progress(text) if is_terminal else terminal.print_text(text, err=True)
 
     try:
         yield show
     except ReportError as error:
         raise CliError(str(error), BAD_DATA) from None
     finally:
-        console.show_progress("")
+        terminal.show_progress("")
 
 
 def _print_written(folder: Path, summary: Summary, trust_file: Path | None, output: str) -> None:
     page, sums_sha256 = folder / layout.REPORT_HTML, checksums.digest_of(folder / layout.SUMS)
     if output == "json":
         written = {"folder": str(folder), "sha256sums_sha256": sums_sha256}
-        console.print_json(written | msgspec.to_builtins(summary))
+        terminal.print_json(written | msgspec.to_builtins(summary))
         return
-    console.print_text(f"{summary.verdict}: {' '.join(summary.sentences[1:])}")
+    terminal.print_text(f"{summary.verdict}: {' '.join(summary.sentences[1:])}")
     for finding in summary.findings[:FINDINGS_SHOWN]:
-        console.print_text(f"  {finding.level:<7}  {finding.text}")
+        terminal.print_text(f"  {finding.level:<7}  {finding.text}")
     if more := len(summary.findings[FINDINGS_SHOWN:]) + summary.findings_left_out:
-        console.print_text(f"  and {more:,} more findings")
+        terminal.print_text(f"  and {more:,} more findings")
     trust = [] if trust_file is None else ["--trust", str(trust_file)]
-    console.print_text(
+    terminal.print_text(
         "",
         f"The report is {page}. The SHA-256 digest of {layout.SUMS} identifies the folder:",
         f"  {sums_sha256}",
@@ -187,7 +188,7 @@ def _verify(folder: Path, trust_file: Path | None, output: str) -> int:
     with _progress() as progress:
         found = check.check(folder, trust_file, progress)
     if output == "json":
-        console.print_json(msgspec.to_builtins(found))
+        terminal.print_json(msgspec.to_builtins(found))
         return _STATUS[found.result]
     what = {
         "verified": "the report agrees with its records",
@@ -196,11 +197,11 @@ def _verify(folder: Path, trust_file: Path | None, output: str) -> int:
     }[found.result]
     if found.result == "unverifiable" and found.differences:
         what = "another version made the report, and this version writes a different one"
-    console.print_text(f"{found.result}: {folder}: {what}")
+    terminal.print_text(f"{found.result}: {folder}: {what}")
     for difference in found.differences:
-        console.print_findings(difference, (), ())
-    console.print_findings("", found.checked, found.unchecked)
+        terminal.print_findings(difference, (), ())
+    terminal.print_findings("", found.checked, found.unchecked)
     if found.summary is not None:
         verdict, reason = found.summary.verdict, found.summary.sentences[1]
-        console.print_text(f"The records give the verdict: {verdict}. {reason}")
+        terminal.print_text(f"The records give the verdict: {verdict}. {reason}")
     return _STATUS[found.result]

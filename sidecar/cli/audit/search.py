@@ -9,6 +9,7 @@ from typing import Any, TypeVar, get_args
 
 import click
 
+from sidecar import terminal
 from sidecar.audit.read import in_flight, journal_set, outcomes, query
 from sidecar.audit.read.query import RecordFilter, Stats
 from sidecar.audit.subjects.digest import KeyedDigest
@@ -18,7 +19,6 @@ from sidecar.cli.options.common_options import EXISTING_FOLDER, Word
 from sidecar.cli.options.journal_options import progress_reporter
 from sidecar.cli.options.period_options import TIME, period_options
 from sidecar.cli.options.subject_options import check_keys, subject_options
-from sidecar.cli.output import console
 from sidecar.core.log.record import Record, StateType
 from sidecar.core.reason import BY_CODE
 from sidecar.core.request import requested_model
@@ -136,23 +136,25 @@ class Search:
             wanted = replace(self.wanted, requests=requests, first_index=first_index)
             yield from query.search(log, wanted, progress, totals)
         if not has_moment:
-            console.show_progress("")
-            console.print_text(f"the log contains no halt {self.moment}; use --kind halt", err=True)
+            terminal.show_progress("")
+            terminal.print_text(
+                f"the log contains no halt {self.moment}; use --kind halt", err=True
+            )
 
     def print_notes(self, totals: Stats) -> None:
         """Say on standard error which records the search may have missed."""
-        console.show_progress("")
+        terminal.show_progress("")
         for check in self.key_checks:
-            console.print_text(*check.notes(), err=True)
+            terminal.print_text(*check.notes(), err=True)
         if totals.unsearchable:
-            console.print_text(
+            terminal.print_text(
                 f"{totals.unsearchable:,} denials were only counted, so this search cannot find "
                 "them; list the counts with --type gap",
                 err=True,
             )
         if totals.unreadable:
             problem = f"{totals.unreadable} lines are no records; see: audit verify"
-            console.print_text(problem, err=True)
+            terminal.print_text(problem, err=True)
 
 
 def search_options(command: F) -> F:

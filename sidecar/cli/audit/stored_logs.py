@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from sidecar import bounded_read
+from sidecar import terminal
 from sidecar.audit.format import segments
 from sidecar.audit.read import journal_set
 from sidecar.audit.store import listing
@@ -15,9 +15,9 @@ from sidecar.audit.store.listing import Summary
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
 from sidecar.cli.options.journal_options import MB, format_time
 from sidecar.cli.options.period_options import TIME
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import bounded_read
+from sidecar.terminal import BAD_DATA, CliError
 
 
 @click.command("list", epilog="\b\nExample:\n  epochgate audit list AUDIT_FOLDER --since 2d")
@@ -49,12 +49,12 @@ def list_logs(
     ]
     logs.sort(key=lambda log: log.first_ms or 0)
     if output == "json":
-        console.print_json({"logs": [_log_json(log) for log in logs]})
+        terminal.print_json({"logs": [_log_json(log) for log in logs]})
     elif logs:
         headers = ["service", "pod", "from", "to", "records", "size", "state", "folder"]
-        console.table(headers, [_row(log) for log in logs])
+        terminal.table(headers, [_row(log) for log in logs])
     else:
-        console.print_text(f"no matching audit log below {folder}", err=True)
+        terminal.print_text(f"no matching audit log below {folder}", err=True)
 
 
 def _log_json(log: Summary) -> dict[str, object]:
@@ -84,7 +84,7 @@ def pack(folder: Path) -> None:
         logs = [log for log in journal_set.find(folder) if _data_files(log)]
         if not logs:
             raise CliError(f"{folder} contains no audit log; see: epochgate audit list", BAD_DATA)
-        with tarfile.open(fileobj=console.binary_output("the archive"), mode="w|") as archive:
+        with tarfile.open(fileobj=terminal.binary_output("the archive"), mode="w|") as archive:
             for log in logs:
                 _add_log(archive, log, log.relative_to(folder.parent))
     except ProtocolError as error:

@@ -3,13 +3,13 @@
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from sidecar import terminal
 from sidecar.audit.read.verifier import VerificationReport
 from sidecar.audit_report.logs.log_findings import is_broken_link
 from sidecar.audit_report.logs.section import Finding, Log, Requests, Section
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.wording import counted
 from sidecar.cli.options.journal_options import MB, format_time
-from sidecar.cli.output import console
 
 Named = Mapping[str, tuple[Path, VerificationReport]]  # by the name that the output shows
 
@@ -61,25 +61,25 @@ def print_all(named: Named, section: Section, period: Period) -> None:
     log_of = {folder: log for log in section.logs for folder in log.folders}
     for name, (folder, report) in named.items():
         if len(named) > 1:
-            console.print_text(f"{name}:")
+            terminal.print_text(f"{name}:")
         files = "an export" if report.is_export else f"{report.segments} segments"
         size = f"{files}, {report.bytes_read / MB:.1f} MB"
-        console.print_text(f"{result_word(report)}: {report.records} records in {size}")
+        terminal.print_text(f"{result_word(report)}: {report.records} records in {size}")
         for label, text in _folder_lines(str(folder), report, log_of.get(str(folder))):
-            console.print_text(f"  {label:<11}  {text}")
-    console.print_text("")
+            terminal.print_text(f"  {label:<11}  {text}")
+    terminal.print_text("")
     for label, text in _period_lines(section, period):
-        console.print_text(f"{label:<13}  {text}")
+        terminal.print_text(f"{label:<13}  {text}")
     print_verdict(section)
 
 
 def print_verdict(section: Section) -> None:
     """Print the reasons, and last the verdict."""
     for reason in section.reasons:
-        console.print_text(f"{reason.verdict:<13}  {_finding_text(reason)}")
+        terminal.print_text(f"{reason.verdict:<13}  {_finding_text(reason)}")
     if section.reasons_left_out:
-        console.print_text(f"{'':<13}  and {section.reasons_left_out:,} more")
-    console.print_text(f"verdict: {section.verdict}. {section.summary}")
+        terminal.print_text(f"{'':<13}  and {section.reasons_left_out:,} more")
+    terminal.print_text(f"verdict: {section.verdict}. {section.summary}")
 
 
 def _folder_lines(

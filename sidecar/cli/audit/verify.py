@@ -8,6 +8,7 @@ import click
 import msgspec
 from click.core import ParameterSource
 
+from sidecar import terminal
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import journal_set
 from sidecar.audit.read.journal_set import NoLogError
@@ -27,9 +28,8 @@ from sidecar.cli.options.journal_options import (
 from sidecar.cli.options.peer_options import find_trust_file
 from sidecar.cli.options.period_options import period_options
 from sidecar.cli.options.remembered_options import RememberedOptions, remembered_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
 from sidecar.core.log.note import NoteKey
+from sidecar.terminal import OK, UNVERIFIABLE, VERIFICATION_FAILED, CliError
 
 EXAMPLES = """\b
 Examples:
@@ -96,7 +96,7 @@ def verify(
     folders = _find_logs(logs, can_miss=can_miss)
     collector = Collector(folders, period, recorded, remembered=known, keys=log_keys)
     reports = _read_logs(collector, has_keys=bool(log_keys))
-    console.show_progress("")
+    terminal.show_progress("")
     section = collector.section()
     if log_keys:
         _check_keys(collector, reports, log_keys, logs[0])
@@ -105,7 +105,7 @@ def verify(
     named = {_name(folder, logs): (folder, reports[folder]) for folder in sorted(reports)}
     if output == "json":
         verdict = {"verdict": section.verdict, "completeness": msgspec.to_builtins(section)}
-        console.print_json(verification_output.reports_json(named) | verdict)
+        terminal.print_json(verification_output.reports_json(named) | verdict)
     else:
         verification_output.print_all(named, section, period)
     kinds = (*_CHANGES, *(_LOSSES if known else ()))
@@ -123,7 +123,7 @@ def _find_logs(arguments: Sequence[Path], *, can_miss: bool) -> list[Path]:
         except NoLogError as error:
             if not can_miss:
                 raise CliError(f"{argument}: {error.strerror}", UNVERIFIABLE) from None
-            console.print_text(f"warning: {argument}: contains no audit log", err=True)
+            terminal.print_text(f"warning: {argument}: contains no audit log", err=True)
     return folders
 
 

@@ -6,11 +6,11 @@ from http import HTTPStatus
 
 import aiohttp
 
-from sidecar import clock
 from sidecar.cli.bench import tokens
 from sidecar.cli.bench.tokens import Chunks
-from sidecar.cli.output.console import UNAVAILABLE, CliError
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.host import clock
+from sidecar.terminal import UNAVAILABLE, CliError
 
 DECISION, REASON = "x-epochgate-decision", "x-epochgate-reason"
 RESPONSE_MAX_BYTES = 64 * 1024 * 1024

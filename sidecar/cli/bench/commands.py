@@ -13,7 +13,6 @@ from urllib.parse import urlsplit
 import click
 import uvloop
 
-from sidecar import bounded_read, saved_text
 from sidecar.cli.bench import discovery, session
 from sidecar.cli.bench.client import Side
 from sidecar.cli.bench.comparison import PAIRS_FOR_P99, PAIRS_MIN
@@ -21,9 +20,10 @@ from sidecar.cli.bench.load import RUNNING_MAX
 from sidecar.cli.bench.session import Settings
 from sidecar.cli.bench.workload import CHAT_PATH, Workload
 from sidecar.cli.options.common_options import DURATION, EXISTING_FILE, output_option
-from sidecar.cli.output.console import BAD_DATA, CliError
-from sidecar.config import read
-from sidecar.config.sections import SidecarConfig
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import bounded_read, saved_text
+from sidecar.terminal import BAD_DATA, CliError
 
 RATE_MIN, RATE_MAX = 0.01, 10_000
 TURN_MIN_MS, TURN_MAX_MS = 50, 600_000

@@ -7,24 +7,24 @@ from pathlib import Path
 
 from prometheus_client.parser import text_string_to_metric_families
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.audit.read import journal_set
 from sidecar.audit.read.query import RecordFilter, search
 from sidecar.audit.read.request_rate import Minute, RequestRate
 from sidecar.cli.bench.client import Side, Usage
 from sidecar.cli.epoch.newest import find_newest
-from sidecar.cli.http_client import local_url, open_url
 from sidecar.cli.options.journal_options import progress_reporter
 from sidecar.cli.options.peer_options import PeerTarget, load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError
 from sidecar.cli.status import fetch_state
-from sidecar.config.sections import SidecarConfig
-from sidecar.config.traffic import Address
 from sidecar.core.expiry import DAY_MS
 from sidecar.core.rules import routes
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.telemetry.process_metrics import CPU, MEMORY
+from sidecar.deployment.http_client import local_url, open_url
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.telemetry.process_metrics import CPU, MEMORY
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, CliError
 
 # In the working directory, in the container image, and in the shipped Kubernetes manifests.
 USUAL_FILES: Sequence[Path] = tuple(
@@ -84,7 +84,7 @@ def usage_reader(status_url: str | None) -> Callable[[], Usage] | None:
     try:
         _read_usage(status_url)
     except CliError as error:
-        console.print_text(f"warning: {error.message}; CPU and memory are left out", err=True)
+        terminal.print_text(f"warning: {error.message}; CPU and memory are left out", err=True)
         return None
     return partial(_read_usage, status_url)
 
@@ -116,5 +116,5 @@ def busiest_minute(audit_folder: Path) -> Minute | None:
     except OSError as error:
         problem = f"cannot read the rate from {audit_folder}: {error.strerror}"
         raise CliError(f"bench: {problem}; give it with --rate") from None
-    console.show_progress("")
+    terminal.show_progress("")
     return rate.busiest

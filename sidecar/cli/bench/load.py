@@ -17,9 +17,9 @@ from dataclasses import dataclass, replace
 from sidecar.cli.bench import tokens
 from sidecar.cli.bench.client import Client, Response, Usage, now_ms
 from sidecar.cli.bench.workload import Workload
-from sidecar.cli.output.console import CliError
-from sidecar.processes.worker_config import REPORT_S
-from sidecar.randomness import fresh_bytes
+from sidecar.gate.workers.worker_config import REPORT_S
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.terminal import CliError
 
 LATE_MAX_MS = 25  # for the median request of a turn
 LATE_TURNS_MAX = 2  # a single stall of the machine does not end the run

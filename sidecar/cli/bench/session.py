@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 
-from sidecar import __version__, clock
+from sidecar import __version__, terminal
 from sidecar.audit.read.request_rate import Minute
 from sidecar.cli.bench import capacity, load, table
 from sidecar.cli.bench.capacity import Capacity
@@ -16,9 +16,9 @@ from sidecar.cli.bench.client import Client, Side, StatusError, now_ms
 from sidecar.cli.bench.comparison import compare
 from sidecar.cli.bench.load import Schedule, Timing
 from sidecar.cli.bench.workload import CHAT_PATH, Workload, chat_body
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.expiry import format_date, format_left
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 TOKENS_MIN, TOKENS_MAX = 6, 50
 ANSWER_MS = 1200
@@ -48,7 +48,7 @@ async def run(direct: Side, gated: Side, settings: Settings) -> None:
         CliError: the comparison would be wrong.
     """
     is_json = settings.output == "json"
-    say = partial(console.print_text, err=is_json)
+    say = partial(terminal.print_text, err=is_json)
     for side in (direct, gated):
         say(f"{side.name:<8}{side.url:<25} {side.origin}")
     results = []
@@ -78,13 +78,13 @@ async def run(direct: Side, gated: Side, settings: Settings) -> None:
             try:
                 pairs = await load.run_pairs((one, two), workload, schedule, progress)
             finally:
-                console.show_progress("")
+                terminal.show_progress("")
             result = compare(pairs, schedule.rate)
             say("", *table.lines(result))
             if is_json:
                 results.append(table.as_json(result, pairs))
     if is_json:
-        console.print_json_line({
+        terminal.print_json_line({
             "version": __version__, "date": format_date(clock.now().wall), "direct": direct.url,
             "gated": gated.url, "method": workload.method, "path": workload.path,
             "pairs": settings.pairs, "turn_ms": settings.turn_ms, "results": results,
@@ -172,6 +172,6 @@ def _show_progress(schedule: Schedule, started_ms: float, number: int) -> None:
         left_ms = (now_ms() - started_ms) / number * (schedule.pairs + 1 - number)
         text = f"pair {number} of {schedule.pairs}, done {format_left(round(left_ms))}"
     if sys.stderr.isatty():
-        console.show_progress(f"{text} ...")
+        terminal.show_progress(f"{text} ...")
     else:  # as under `kubectl exec`
-        console.print_text(text, err=True)
+        terminal.print_text(text, err=True)

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from sidecar.audit.read.request_rate import BENCH_TRACE_PREFIX
-from sidecar.randomness import fresh_bytes
+from sidecar.runtime.host.randomness import fresh_bytes
 
 CHAT_PATH = "/v1/chat/completions"
 _PROMPT = "Write a long story about a lighthouse, with at least one thousand words."

@@ -5,15 +5,15 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from sidecar.bounded_read import MIB
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.fleet_status.peer_queries import ask
-from sidecar.cli.output.console import CliError
 from sidecar.cli.peers import fleet_use, peer_logins, server_limits
 from sidecar.cli.peers.account_folder import Account, AccountFolder
-from sidecar.cli.scaffold.accounts import READER
-from sidecar.sync.redis_client import Peer
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.deployment.scaffold.accounts import READER
+from sidecar.runtime.host.bounded_read import MIB
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 _SAMPLE_S = 0.6  # longer than two rounds of a sidecar with the default `sync.poll`
 _UPGRADE = "epochgate peers accounts --service NAME"

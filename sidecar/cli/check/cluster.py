@@ -4,12 +4,12 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.check.finding import Finding
-from sidecar.cli.check.inventory import Document, Inventory, table_at, tables_at
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.injector import names
+from sidecar.deployment.finding import Finding
+from sidecar.deployment.inventory import Document, Inventory, table_at, tables_at
+from sidecar.kubernetes.injector import names
+from sidecar.terminal import CliError
 
 _ADMISSION = "admissionregistration.k8s.io"
 RESOURCES = (
@@ -65,7 +65,7 @@ def _parse(text: str) -> object:
         return json.loads(text)
     except ValueError:
         message = "kubectl get: the answer is not that of an API server; check --kube-context"
-        raise CliError(message, console.UNAVAILABLE) from None
+        raise CliError(message, terminal.UNAVAILABLE) from None
 
 
 def _list(kinds: Sequence[str], inventory: Inventory, *options: str) -> Iterator[kubectl.Object]:

@@ -18,10 +18,11 @@ from typing import TypeVar
 import click
 from click.core import ParameterSource
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.cli import kubectl
 from sidecar.cli.check import (
     account_checks,
+    cluster,
     digest_keys,
     file_checks,
     fleet_checks,
@@ -33,16 +34,16 @@ from sidecar.cli.check import (
     service_checks,
 )
 from sidecar.cli.check.deployment import Deployment, Files, look_at
-from sidecar.cli.check.finding import Finding
-from sidecar.cli.check.inventory import Inventory, check_sources
-from sidecar.cli.check.kubernetes import admission_checks, cluster, workload_checks
-from sidecar.cli.check.proxies import configurations
 from sidecar.cli.options.common_options import DURATION, FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
-from sidecar.cli.output import console
-from sidecar.config import read
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.instant import boot_after, ms_until
+from sidecar.deployment.finding import Finding
+from sidecar.deployment.inventory import Inventory, check_sources
+from sidecar.deployment.proxy_checks import configurations
+from sidecar.kubernetes.checks import admission_checks, workload_checks
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
 
 T = TypeVar("T")
 
@@ -126,7 +127,7 @@ class _Places:
         inventory = manifest_files.read(self.manifests, self.namespace)
         inventory.assume_labelled = self.assume_labelled
         if self.has_cluster:
-            console.show_progress("reading the cluster ...")
+            terminal.show_progress("reading the cluster ...")
             cluster.read_into(inventory)
         return inventory
 
@@ -199,7 +200,7 @@ def check(
     files = _read_files(options, sidecar_file) if has_fleet else None
     bad = ("failed", "warning") if strict else ("failed",)
     deadline = boot_after(clock.now().boot, wait_ms)
-    console.show_progress("reading the peers ..." * has_fleet)
+    terminal.show_progress("reading the peers ..." * has_fleet)
     while True:
         findings = [] if files is None else _check_fleet(look_at(files), only)
         if has_places:
@@ -208,15 +209,15 @@ def check(
         problems = [name for name, finding in findings if finding.result in bad]
         if not problems or ms_until(deadline, clock.now().boot) <= 0:
             break
-        console.show_progress(f"waiting for: {', '.join(dict.fromkeys(problems))} ...")
+        terminal.show_progress(f"waiting for: {', '.join(dict.fromkeys(problems))} ...")
         time.sleep(RETRY_S)
-    console.show_progress("")
+    terminal.show_progress("")
     if output == "json":
         rows = [{"check": name, **asdict(finding)} for name, finding in findings]
-        console.print_json({"ok": not problems, "findings": rows})
+        terminal.print_json({"ok": not problems, "findings": rows})
     else:
         _print_findings(findings)
-    click.get_current_context().exit(console.FAILURE if problems else console.OK)
+    click.get_current_context().exit(terminal.FAILURE if problems else terminal.OK)
 
 
 def _names_fleet() -> bool:
@@ -260,11 +261,11 @@ def _read_files(options: PeerOptions, sidecar_file: Path | None) -> Files:
 def _print_findings(findings: Sequence[tuple[str, Finding]]) -> None:
     for (name, advice), group in itertools.groupby(findings, lambda row: (row[0], row[1].advice)):
         for _, finding in group:
-            console.print_result(finding.result, f"{name:<{_WIDTH}}  {finding.text}")
+            terminal.print_result(finding.result, f"{name:<{_WIDTH}}  {finding.text}")
         if advice:
-            console.print_result("", f"{'':<{_WIDTH}}  -> {advice}")
+            terminal.print_result("", f"{'':<{_WIDTH}}  -> {advice}")
     counts = Counter(finding.result for _, finding in findings)
     warnings = f"{counts['warning']} warning{'s' * (counts['warning'] != 1)}"
-    console.print_text(
+    terminal.print_text(
         "", f"{counts['ok']} ok, {warnings}, {counts['failed']} failed, {counts['skipped']} skipped"
     )

@@ -5,15 +5,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar import clock
 from sidecar.cli.check.observation import Observation, observe
-from sidecar.cli.http_client import local_url
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output.console import CliError
 from sidecar.cli.status import fetch_state
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.epoch import Epoch
+from sidecar.deployment.http_client import local_url
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,12 +4,12 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping
 
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding, list_names
 from sidecar.core import canonical
 from sidecar.core.decision import report_counters
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.rules import audit_policy, policy
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
+from sidecar.deployment.finding import Finding, list_names
 
 _SHARE_KEY = (
     "Give all sidecars one key with audit.digestKeyFile. In Kubernetes, run `epochgate cluster "

@@ -4,21 +4,21 @@ import os
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from sidecar import signer
 from sidecar.audit.read import journal_set
 from sidecar.audit.write import disk_usage, early_prune, other_key
 from sidecar.audit.write.disk_usage import DiskUsage, Level
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding
 from sidecar.cli.output import audit_space
-from sidecar.config import check
-from sidecar.config.sections import Audit, SidecarConfig
 from sidecar.core import expiry as expiries
 from sidecar.core.objects.trust import Role
-from sidecar.processes.parts import audit_log
-from sidecar.signer import KeyFileError
-from sidecar.telemetry import certificates
-from sidecar.telemetry.diagnosis.problems import is_about_fleet
+from sidecar.deployment.finding import Finding
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config import check
+from sidecar.runtime.config.sections import Audit, SidecarConfig
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.signer import KeyFileError
+from sidecar.runtime.telemetry import certificates
+from sidecar.runtime.telemetry.diagnosis.problems import is_about_fleet
 
 _MIB = 1024 * 1024
 AUTHORITY_FREE_BYTES = 128 * _MIB

@@ -8,12 +8,12 @@ from msgspec import UNSET
 from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.cli.check import shared_keys
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.output.next_command import format_command
 from sidecar.core.objects.trust import Role
 from sidecar.core.readable import SERVICE_ENTRIES, can_read
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES
-from sidecar.sync.peer_failures import CANNOT_LIST
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.runtime.sync.peer_failures import CANNOT_LIST
 
 _NO_PEER = Finding("skipped", "no peer can be read")
 _SET_CLOCKS = "Synchronise the clocks with NTP. On Linux, `timedatectl` shows whether they are."

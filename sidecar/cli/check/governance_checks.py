@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding
 from sidecar.cli.governance import peer_logs
 from sidecar.cli.governance.peer_logs import PeerLog
 from sidecar.cli.output.next_command import format_command
 from sidecar.core.issuer import governance
 from sidecar.core.objects.trust import Role
+from sidecar.deployment.finding import Finding
 
 
 def governance_logs(deployment: Deployment) -> Iterator[Finding]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from sidecar.authority.growth import limits
 from sidecar.authority.growth.limits import Limit
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding
+from sidecar.deployment.finding import Finding
 
 
 def growth(deployment: Deployment) -> Iterator[Finding]:

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding
 from sidecar.cli.output.suggestions import suggest_name
+from sidecar.deployment.finding import Finding
 
 
 def halts(deployment: Deployment) -> Iterator[Finding]:

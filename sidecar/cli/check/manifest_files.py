@@ -5,9 +5,9 @@ import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.check.finding import Finding
-from sidecar.cli.check.inventory import Document, Inventory, Text, parse, tables_at, text_at
+from sidecar.deployment.finding import Finding
+from sidecar.deployment.inventory import Document, Inventory, Text, parse, tables_at, text_at
+from sidecar.runtime.host import bounded_read, saved_text
 
 STANDARD_INPUT = Path("-")
 _SUFFIXES = (".yaml", ".yml", ".json")

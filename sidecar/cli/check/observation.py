@@ -10,7 +10,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Generic, TypeVar
 
-from sidecar import clock
 from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import lost_epoch, peer_objects, peer_orders, service_entries
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, ServiceEntries
@@ -30,10 +29,11 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.pod_keys import REPORT_INTERVAL_MAX_MS
 from sidecar.core.reason import Reason
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError
+from sidecar.runtime.sync.redis_client import Peer
 
 POLL_S = 0.1
 WATCH_MAX_MS = 5000

@@ -4,10 +4,10 @@ import re
 from collections.abc import Iterator, Mapping
 
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding, list_names
-from sidecar.config.sections import PeerAddress
-from sidecar.config.traffic import Address
-from sidecar.sync.server_check import VERSION_MIN
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.sync.server_check import VERSION_MIN
 
 MEMORY_PERCENT = 80
 ASK_AS_AUTHORITY = "To see more than a service may, run: epochgate check --config authority.yaml"
@@ -90,7 +90,7 @@ def quorum(deployment: Deployment) -> Iterator[Finding]:
     """Enough peers answer and receive beats, and one more of them may fail."""
     fleet, sidecar = deployment.fleet, deployment.files.sidecar
     signed = fleet.trust.body.quorum
-    needed = max(signed.r, signed.w, sidecar.sync.quorum if sidecar else 0)
+    needed = max(signed.r, signed.w, sidecar.runtime.sync.quorum if sidecar else 0)
     stale = [
         peer for peer in fleet.servers if fleet.authorities and not _has_beat(deployment, peer)
     ]

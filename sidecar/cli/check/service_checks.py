@@ -6,14 +6,14 @@ import struct
 from collections.abc import Iterator
 from pathlib import Path
 
+from sidecar import terminal
 from sidecar.cli.check.deployment import Deployment
-from sidecar.cli.check.finding import Finding, list_names
-from sidecar.cli.http_client import is_this_machine
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.output import console
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.rules import policy, routes
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.deployment.http_client import is_this_machine
+from sidecar.deployment.local_fleet import processes
+from sidecar.runtime.config.traffic import Address
 
 SOCKET_TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 _LISTENING = "0A"
@@ -86,15 +86,15 @@ def _is_mirror(deployment: Deployment) -> bool:
 def _only_authorizes(deployment: Deployment) -> bool:
     sidecar = deployment.files.sidecar
     is_running = deployment.local_state is not None
-    return is_running and sidecar is not None and sidecar.proxy.inbound is None
+    return is_running and sidecar is not None and sidecar.gate.proxy.inbound is None
 
 
 def _upstreams(deployment: Deployment) -> list[Address]:
     sidecar, plans = deployment.files.sidecar, deployment.fleet.plans()
     if sidecar is None or deployment.local_state is None or not plans:
         return []
-    if sidecar.proxy.upstream is not None:
-        return [sidecar.proxy.upstream]
+    if sidecar.gate.proxy.upstream is not None:
+        return [sidecar.gate.proxy.upstream]
     raw = plans.get(sidecar.service, plans[""]).routes
     table = canonical.load(raw, routes.RouteTableBody, routes.MAX_BYTES)
     used = (table.upstreams[route.upstream] for route in table.routes)
@@ -132,12 +132,12 @@ def _is_intercepted(deployment: Deployment, port: int) -> bool:
 def _interception(deployment: Deployment, port: int) -> Finding:
     assert deployment.files.sidecar_file is not None
     file = str(deployment.files.sidecar_file.absolute())
-    from sidecar.cli.local_fleet.fleet import run_command  # noqa: PLC0415 (slow to import)
+    from sidecar.deployment.local_fleet.fleet import run_command  # noqa: PLC0415 (slow to import)
 
     done = run_command(Path("/"), "intercept", "check", "--config", file)
-    if done.status == console.OK:
+    if done.status == terminal.OK:
         return Finding("ok", f"nftables rules keep clients from reaching port {port} directly")
-    if done.status == console.FAILURE:
+    if done.status == terminal.FAILURE:
         text = f"the nftables rules for port {port} are missing or changed"
         return Finding("failed", text, "Run `epochgate intercept install` as root.")
     text = f"the nftables rules cannot be read: {done.err.strip().removeprefix('error: ')}"

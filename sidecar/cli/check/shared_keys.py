@@ -4,7 +4,6 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
-from sidecar.cli.check.finding import Finding, list_names
 from sidecar.cli.output.next_command import format_command
 from sidecar.core.follower import equivocation
 from sidecar.core.issuer.standby import claim
@@ -13,9 +12,10 @@ from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import Reason
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.redis_client import Peer
 
 
 async def read_claims(peers: Sequence[Peer], trust: Trust) -> dict[str, list[Claim]]:

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.cli import kubectl
 from sidecar.cli.cluster import (
     first_epoch,
@@ -24,10 +25,9 @@ from sidecar.cli.context import folder as context_folder
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options.common_options import DURATION, FOLDER
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import accounts
-from sidecar.cli.scaffold.policies import POLICY_FILE, ROUTES_FILE
+from sidecar.deployment.scaffold import accounts
+from sidecar.deployment.scaffold.policies import POLICY_FILE, ROUTES_FILE
+from sidecar.terminal import CliError
 
 GROUP_EXAMPLES = """\b
 Examples:
@@ -94,17 +94,17 @@ def install(folder: Path, timeout_ms: int) -> None:
     values = defaults.use(click.get_current_context(), context)
     chart.check_values()
     name = kubectl.chosen_context() or kubectl.run("config", "current-context").strip()
-    console.print_text(f"Installing the domain {chart.trust.domain} in the cluster {name}.")
+    terminal.print_text(f"Installing the domain {chart.trust.domain} in the cluster {name}.")
     chart.check_cluster()
     if created := chart.create_namespaces():
-        console.print_text(f"Created the namespaces {', '.join(created)}.")
+        terminal.print_text(f"Created the namespaces {', '.join(created)}.")
     if created := chart.create_secrets():
-        console.print_text(f"Created the Secrets {', '.join(created)}.")
+        terminal.print_text(f"Created the Secrets {', '.join(created)}.")
     wanted = services.for_release(chart.namespaces, chart.values.get("services") or {})
     if chart.has_trial_peers:
         _store_accounts(chart)
     chart.install()
-    console.print_text(f"Installed the chart in the namespace {NAMESPACE}. Waiting for its pods.")
+    terminal.print_text(f"Installed the chart in the namespace {NAMESPACE}. Waiting for its pods.")
     if context.settings.kube_context is None:
         context_folder.save_kube_context(context.folder, name)
     pods = rollout.Rollout(NAMESPACE, timeout_ms / 1000)
@@ -117,7 +117,7 @@ def install(folder: Path, timeout_ms: int) -> None:
             "deny requests, and the services have no accounts and tokens yet. Sign the first epoch "
             f"in this folder with `epochgate epoch issue --policy {POLICY_FILE} --routes "
             f"{ROUTES_FILE} --key EPOCH_KEY_1 --key EPOCH_KEY_2`, and run this command again",
-            console.INCOMPLETE,
+            terminal.INCOMPLETE,
         )
     pods.replace_outdated_pods()
     store_tokens.provide(wanted, NAMESPACE)
@@ -134,15 +134,15 @@ def _store_accounts(chart: Release) -> None:
 
 
 def _print_next_steps(chart: Release, *, had_epoch: bool) -> None:
-    console.print_text("", "Epochgate is running.")
+    terminal.print_text("", "Epochgate is running.")
     if had_epoch and (services := first_epoch.own_policies(chart)):
-        console.print_text(
+        terminal.print_text(
             f"The epoch is unchanged. To change the policy of {', '.join(services)}, use "
             "`epochgate epoch issue --for SERVICE`."
         )
     commands = [line for name in chart.namespaces for line in release.gate_commands(name)]
     if commands:
-        console.print_text(
+        terminal.print_text(
             "Pods get the gate, or its new version, when they are created in a labelled namespace:",
             "", *(f"  {line}" for line in commands),
         )  # fmt: skip
@@ -154,7 +154,7 @@ def _namespace_objects(release_namespace: str) -> Object:
         raise CliError(
             f"the chart is not installed in the namespace {release_namespace}; run `epochgate "
             "cluster install`, or name its namespace with --release-namespace",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     return found
 
@@ -187,7 +187,7 @@ def credentials(
         raise CliError(
             f"--service: {wrong[0]!r} is not the name of a service; use up to 63 lower-case "
             "letters, digits, dots, hyphens and underscores",
-            console.USAGE,
+            terminal.USAGE,
         )
     found = _namespace_objects(release_namespace)
     peers = Peers.of(found)
@@ -197,7 +197,7 @@ def credentials(
         message = (
             f"{release_namespace} is the namespace of the release; name a service with --service"
         )
-        raise CliError(message, console.USAGE)
+        raise CliError(message, terminal.USAGE)
     wanted = {
         one.name: named or services.running_in(one)
         for one in map(services.read_namespace, namespaces)
@@ -209,12 +209,12 @@ def credentials(
             wanted
         )
         for name in (name for name, listed in wanted.items() if not listed):
-            console.print_text(
+            terminal.print_text(
                 f"No service runs in {name} yet. Before you deploy one, run `epochgate cluster "
                 f"credentials {name} --service NAME`."
             )
     if commands := [f"  {line}" for name in gated for line in release.gate_commands(name)]:
-        console.print_text("To add the gate to its pods, run:", "", *commands)
+        terminal.print_text("To add the gate to its pods, run:", "", *commands)
 
 
 def _copy_objects(found: Object, namespaces: list[str], release_namespace: str) -> None:
@@ -224,7 +224,7 @@ def _copy_objects(found: Object, namespaces: list[str], release_namespace: str) 
         raise CliError(
             f"the Secret {READER_SECRET} has the key {private[0]}, but every gated namespace gets "
             "a copy of it; remove this key",
-            console.CONFIGURATION,
+            terminal.CONFIGURATION,
         )
     store = (kubectl.find("secret", LOG_STORE_SECRET, release_namespace) or {}).get("data", {})
     data |= {"log-store": store["token"]} if "token" in store else {}
@@ -237,7 +237,7 @@ def _copy_objects(found: Object, namespaces: list[str], release_namespace: str) 
                 one["data"] = data
         if closing := _policies_that_would_be_opened(objects, namespace):
             objects = [one for one in objects if one["kind"] != "NetworkPolicy"]
-            console.print_text(
+            terminal.print_text(
                 f"warning: no NetworkPolicy is created in {namespace}, because it would admit "
                 f"clients that {', '.join(closing)} keeps out. Set networkPolicy.clients in the "
                 "values of the chart, and run this command again.",
@@ -246,7 +246,7 @@ def _copy_objects(found: Object, namespaces: list[str], release_namespace: str) 
         # Helm 4 refuses to change a field that another manager has set.
         kubectl.apply(objects, manager="helm")
         names = ", ".join(f"{one['kind']} {one['metadata']['name']}" for one in objects)
-        console.print_text(f"The namespace {namespace} has: {names}.")
+        terminal.print_text(f"The namespace {namespace} has: {names}.")
 
 
 def _policies_that_would_be_opened(objects: list[Object], namespace: str) -> list[str]:
@@ -285,12 +285,12 @@ def drop_shared(
     peers = Peers.of(_namespace_objects(release_namespace))
     if peers is None:
         message = "the release has no accounts for services; run `epochgate cluster install`"
-        raise CliError(message, console.CONFIGURATION)
+        raise CliError(message, terminal.CONFIGURATION)
     if peers.domain != target.trust.domain:
         raise CliError(
             f"the cluster runs the domain {peers.domain}, but the trust document belongs to "
             f"{target.trust.domain}; name the right cluster with --kube-context",
-            console.CONFIGURATION,
+            terminal.CONFIGURATION,
         )
     namespaces = shared_account.namespaces_with_password()
     if not force and (users := shared_account.find_users(target, namespaces)):

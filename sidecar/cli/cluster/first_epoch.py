@@ -7,18 +7,18 @@ from typing import Any
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.signing import peer_objects, regions
 from sidecar.cli.cluster.release import Release
 from sidecar.cli.context.values import Values
 from sidecar.cli.epoch.commands import issue
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import policies
-from sidecar.cli.scaffold.policies import POLICY_FILE, READY_MADE, ROUTES_FILE
-from sidecar.cli.scaffold.specs import HOST
-from sidecar.config.traffic import Address
+from sidecar.deployment.scaffold import policies
+from sidecar.deployment.scaffold.policies import POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.deployment.scaffold.specs import HOST
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 
 def exists(authority_file: Path) -> bool:
@@ -36,7 +36,7 @@ def exists(authority_file: Path) -> bool:
         raise CliError(
             f"cluster install: cannot tell whether each region has an epoch: {unread}; then repeat "
             "this command",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     return state.newest is not None
 
@@ -50,7 +50,7 @@ def sign(release: Release, context: Values) -> bool:
     default = _file_options(release.folder / POLICY_FILE, release.folder / ROUTES_FILE)
     with tempfile.TemporaryDirectory() as scratch:
         entries = list(_entries(release, Path(scratch)))
-        console.print_text("", "Signing the first epoch:")
+        terminal.print_text("", "Signing the first epoch:")
         _issue([*common, *default, "--reason=first epoch"])
         for options in entries:
             _issue([*common, *options, "--reason=policy in the values of the chart"])

@@ -7,16 +7,16 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from sidecar import atomic_file
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options import port_forward
 from sidecar.cli.options.peer_options import TIMEOUT_MS
-from sidecar.config import units
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.replies import Refusal
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.redis_client import REPLY_BYTES, CommandLine, Peer
+from sidecar.runtime.config import units
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.redis_client import REPLY_BYTES, CommandLine, Peer
 
 _TLS_FILES = ("ca.crt", "tls.crt", "tls.key")
 

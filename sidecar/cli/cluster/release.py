@@ -8,19 +8,19 @@ from typing import Any
 
 import yaml
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli import bundled_files, kubectl
+from sidecar import terminal
+from sidecar.cli import kubectl
 from sidecar.cli.kubectl import Object
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import accounts, keys
-from sidecar.config.as_written import yaml_limits
 from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Role, TrustBody
 from sidecar.core.reason import ProtocolError
-from sidecar.injector import names
-from sidecar.randomness import fresh_bytes
+from sidecar.deployment.scaffold import accounts, keys
+from sidecar.kubernetes.injector import names
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.host import bounded_read, bundled_files, saved_text
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.terminal import CliError
 
 NAME = "epochgate"
 NAMESPACE = names.SYSTEM_NAMESPACE
@@ -55,10 +55,10 @@ def shared_digest_key(namespace: str) -> dict[str, str]:
             secret = _secret(DIGEST_SECRET, {DIGEST_KEY: fresh_bytes(_TOKEN_BYTES).hex().encode()})
             secret["metadata"]["namespace"] = namespace
             kubectl.apply([secret])
-            console.print_text(f"Created the Secret {DIGEST_SECRET} in the namespace {namespace}.")
+            terminal.print_text(f"Created the Secret {DIGEST_SECRET} in the namespace {namespace}.")
     except CliError as error:
         problem = f"each pod will use a digest key of its own: {error.message}"
-        console.print_text(f"warning: {problem}", err=True)
+        terminal.print_text(f"warning: {problem}", err=True)
         return {}
     return {key: value for key, value in secret.get("data", {}).items() if key == DIGEST_KEY}
 
@@ -85,12 +85,12 @@ class Release:
             )
         except (FileNotFoundError, NotADirectoryError):
             message = f"{file} does not exist; name a folder of `epochgate init FOLDER --for helm`"
-            raise CliError(message, console.USAGE) from None
+            raise CliError(message, terminal.USAGE) from None
         except (ValueError, yaml.YAMLError) as error:
             problem = " ".join(str(error).split())
-            raise CliError(f"{file}: {problem}", console.CONFIGURATION) from None
+            raise CliError(f"{file}: {problem}", terminal.CONFIGURATION) from None
         if not isinstance(values, dict):
-            raise CliError(f"{file}: must contain keys and values", console.CONFIGURATION)
+            raise CliError(f"{file}: must contain keys and values", terminal.CONFIGURATION)
         return cls(folder, values, load_trust(folder / keys.TRUST_FILE).body)
 
     @property
@@ -130,14 +130,14 @@ class Release:
             raise CliError(
                 f"the cluster has version {theirs.version} of the trust document, but {file} is "
                 f"version {ours.version}; replace this file by the newest version",
-                console.CONFIGURATION,
+                terminal.CONFIGURATION,
             )
         if theirs.domain != ours.domain or (theirs.version == ours.version and theirs != ours):
             raise CliError(
                 f"the cluster already runs the domain {theirs.domain} with other keys than those "
                 f"in {file}; name another cluster with --kube-context, or remove that "
                 f"installation first (docs/kubernetes.md)",
-                console.CONFIGURATION,
+                terminal.CONFIGURATION,
             )
 
     def create_namespaces(self) -> list[str]:
@@ -202,7 +202,7 @@ class Release:
             raise CliError(
                 f"the Secret {name} does not exist in the namespace {NAMESPACE}, and neither does "
                 f"its file {self.folder / file}; restore the file, or create the Secret yourself",
-                console.CONFIGURATION,
+                terminal.CONFIGURATION,
             ) from None
 
 

@@ -8,12 +8,12 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.cli import kubectl
 from sidecar.cli.kubectl import Object
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 PEER, AUTHORITY = "epochgate-peer", "epochgate-authority"
 POLL_S = 0.5
@@ -78,16 +78,16 @@ class Rollout:
             waiting = [one for one in workloads if is_pending(one)]
             if not waiting or clock.now().boot >= deadline:
                 break
-            console.show_progress(f"waiting for {waiting[0].name}: {waiting[0].problem}")
+            terminal.show_progress(f"waiting for {waiting[0].name}: {waiting[0].problem}")
             time.sleep(POLL_S)
-        console.show_progress("")
+        terminal.show_progress("")
         if waiting:
             problems = "; ".join(f"{one.name}: {one.problem}" for one in waiting)
             raise CliError(
                 f"not ready after {self.timeout_s:.0f} s: {problems}. `kubectl --namespace "
                 f"{self.namespace} describe pods` shows more. Correct the cause, and run this "
                 f"command again",
-                console.TIMED_OUT,
+                terminal.TIMED_OUT,
             )
         return workloads
 
@@ -99,7 +99,7 @@ class Rollout:
         ))  # fmt: skip
 
     def _delete(self, pod: str, why: str = "which runs with earlier values") -> None:
-        console.print_text(f"Replacing the pod {pod}, {why}.")
+        terminal.print_text(f"Replacing the pod {pod}, {why}.")
         kubectl.run("delete", "pod", f"--namespace={self.namespace}", pod, timeout_s=self.timeout_s)
 
 

@@ -4,10 +4,10 @@ import base64
 import json
 from collections.abc import Mapping
 
-from sidecar import saved_text
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
+from sidecar.runtime.host import saved_text
+from sidecar.terminal import CliError
 
 _LABELS = {"app.kubernetes.io/part-of": "epochgate"}
 
@@ -28,7 +28,7 @@ def password(content: bytes, where: str) -> str:
         (line,) = saved_text.filled_lines(content)
         return line.decode()
     except ValueError:
-        raise CliError(f"{where} must be one line of text", console.CONFIGURATION) from None
+        raise CliError(f"{where} must be one line of text", terminal.CONFIGURATION) from None
 
 
 def update(name: str, namespace: str, changes: Mapping[str, str | None]) -> None:

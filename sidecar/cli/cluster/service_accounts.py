@@ -4,14 +4,14 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from sidecar import terminal
 from sidecar.cli.cluster import peer_logins, rollout, secrets, trial_peers
 from sidecar.cli.cluster.peer_logins import Peers
 from sidecar.cli.cluster.release import MASTER_KEY, MASTER_SECRET, READER_SECRET
-from sidecar.cli.output import console
-from sidecar.cli.scaffold import accounts
 from sidecar.core.peers.fault import PeerFault
-from sidecar.injector import names
-from sidecar.randomness import fresh_bytes
+from sidecar.deployment.scaffold import accounts
+from sidecar.kubernetes.injector import names
+from sidecar.runtime.host.randomness import fresh_bytes
 
 _MASTER_BYTES = 32
 
@@ -25,7 +25,7 @@ def find_master(namespace: str, *, may_create: bool) -> str | None:
         return None
     master = fresh_bytes(_MASTER_BYTES).hex()
     secrets.update(MASTER_SECRET, namespace, {MASTER_KEY: master})
-    console.print_text(f"Created the Secret {MASTER_SECRET} in the namespace {namespace}.")
+    terminal.print_text(f"Created the Secret {MASTER_SECRET} in the namespace {namespace}.")
     return master
 
 
@@ -77,16 +77,16 @@ class ServiceAccounts:
             )
             failed = services
         if has_shared and failed:
-            console.print_text(f"These services keep the shared account: {', '.join(failed)}.")
+            terminal.print_text(f"These services keep the shared account: {', '.join(failed)}.")
             passwords = {name: one for name, one in passwords.items() if name not in failed}
         for target, listed in wanted.items():
             if given := {name: passwords[name] for name in listed if name in passwords}:
                 secrets.update(names.ACCOUNTS_SECRET, target, given)
-                console.print_text(
+                terminal.print_text(
                     f"The namespace {target} has the accounts of: {', '.join(given)}."
                 )
         if has_shared and not failed:
-            console.print_text(
+            terminal.print_text(
                 "Pods use the shared account until they are restarted. When all have been "
                 "restarted, run `epochgate cluster drop-shared`."
             )
@@ -111,7 +111,7 @@ class ServiceAccounts:
         failed, addresses = [], self.peers.addresses
         away: dict[str, str] = {}
         for name, password in passwords.items():
-            console.show_progress(f"trying the account of {name}")
+            terminal.show_progress(f"trying the account of {name}")
             login = accounts.service_username(self.peers.domain, name), password
             # A peer that does not answer would cost a timeout for each service.
             errors = {} if away else peer_logins.run(addresses, login, [("PING",)], tls_files)
@@ -119,7 +119,7 @@ class ServiceAccounts:
                 peer: str(one) for peer, one in errors.items() if one.fault is not PeerFault.DENIED
             }
             failed += [name] * bool(errors or away)
-        console.show_progress("")
+        terminal.show_progress("")
         if away:
             problems = "; ".join(f"{peer}: {problem}" for peer, problem in away.items())
             _warn(f"the accounts cannot be tried from this machine ({problems})")
@@ -143,7 +143,7 @@ class ServiceAccounts:
                 f"  kubectl --namespace {shlex.quote(self.pods.namespace)} create secret generic "
                 f"{MASTER_SECRET} --from-file={accounts.MASTER_FILE}"
             )
-        console.print_text(
+        terminal.print_text(
             "The peers are your own servers. Create the accounts in the folder of the deployment, "
             f"whose file {accounts.MASTER_FILE} must be the key {MASTER_KEY} of the Secret "
             f"{MASTER_SECRET}. Then run this command again.", "", *lines, "",
@@ -151,4 +151,4 @@ class ServiceAccounts:
 
 
 def _warn(text: str) -> None:
-    console.print_text(f"warning: {text}.", err=True)
+    terminal.print_text(f"warning: {text}.", err=True)

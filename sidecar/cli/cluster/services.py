@@ -2,14 +2,14 @@
 
 from collections.abc import Iterable, Sequence
 
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.check.inventory import Document, Inventory, table_at
-from sidecar.cli.check.kubernetes import workload
-from sidecar.cli.check.kubernetes.namespaces import Namespace
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import accounts
-from sidecar.injector import injection
+from sidecar.deployment.inventory import Document, Inventory, table_at
+from sidecar.deployment.scaffold import accounts
+from sidecar.kubernetes.checks import workload
+from sidecar.kubernetes.checks.namespaces import Namespace
+from sidecar.kubernetes.injector import injection
+from sidecar.terminal import CliError
 
 _KINDS = "pods,replicationcontrollers,deployments,replicasets,statefulsets,daemonsets,jobs,cronjobs"
 
@@ -23,7 +23,7 @@ def read_namespace(name: str) -> Namespace:
     found = kubectl.find("namespace", name)
     if found is None:
         message = f"the namespace {name} does not exist; create it with `kubectl create namespace`"
-        raise CliError(message, console.UNAVAILABLE)
+        raise CliError(message, terminal.UNAVAILABLE)
     labels, annotations = (table_at(found, "metadata", key) for key in ("labels", "annotations"))
     return Namespace(name, labels, annotations, is_defined=True)
 

@@ -3,20 +3,20 @@
 import asyncio
 from collections.abc import Sequence
 
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.check.finding import list_names
 from sidecar.cli.cluster import rollout, secrets, service_accounts, services, trial_peers
 from sidecar.cli.cluster.peer_logins import Peers
 from sidecar.cli.cluster.release import READER_SECRET
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.peers import fleet_use
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
-from sidecar.injector import names
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.redis_client import REPLY_BYTES, Peer
+from sidecar.deployment.finding import list_names
+from sidecar.kubernetes.injector import names
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.redis_client import REPLY_BYTES, Peer
+from sidecar.terminal import CliError
 
 
 def namespaces_with_password() -> list[str]:
@@ -39,9 +39,9 @@ def find_users(target: PeerTarget, namespaces: Sequence[str]) -> list[str]:
                 f"In {namespace.name}, these services have no account: {list_names(lacking)}. Run "
                 f"`epochgate cluster credentials {namespace.name}`, and restart their pods."
             )
-    console.show_progress("looking for gates that use the shared account")
+    terminal.show_progress("looking for gates that use the shared account")
     use = target.run(lambda peers: fleet_use.watch_shared(peers, target.trust))
-    console.show_progress("")
+    terminal.show_progress("")
     if using := {report.service for report in use.instances.values()}:
         found.append(f"Gates of these services use it: {list_names(using)}. Restart their pods.")
     elif use.has_unknown:
@@ -64,9 +64,9 @@ def drop(
     secrets.update(READER_SECRET, pods.namespace, {names.SHARED_PASSWORD_KEY: None})
     for namespace in namespaces:
         secrets.update(names.CREDENTIALS_SECRET, namespace, {names.SHARED_PASSWORD_KEY: None})
-    console.print_text("No Secret has the password of the shared account any more.")
+    terminal.print_text("No Secret has the password of the shared account any more.")
     if not peers.is_trial:
-        console.print_text(
+        terminal.print_text(
             "The peers are your own servers, and still accept this password. To remove the "
             "account, run:", "", "  epochgate peers accounts --drop-shared",
         )  # fmt: skip
@@ -78,15 +78,15 @@ def drop(
         raise CliError(
             f"not every peer has removed the shared account ({'; '.join(problems)}); run this "
             "command again when the peers are ready",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     if failed := target.run(lambda clients: _remove_entries(clients, peers.domain)):
         raise CliError(
             f"the account is removed, but what it has written is still on {', '.join(failed)}; "
             "run `epochgate cluster install`, and then this command again",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
-    console.print_text("The peers have removed the shared account, and all that it has written.")
+    terminal.print_text("The peers have removed the shared account, and all that it has written.")
 
 
 async def _remove_entries(peers: Sequence[Peer], domain: str) -> list[str]:

@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping, Sequence
 
+from sidecar import terminal
 from sidecar.audit.store.tokens import service_token
 from sidecar.cli.cluster import secrets
 from sidecar.cli.cluster.release import LOG_STORE_MASTER_SECRET, LOG_STORE_SECRET, MASTER_KEY
-from sidecar.cli.output import console
-from sidecar.injector import names
+from sidecar.kubernetes.injector import names
 
 
 def provide(wanted: Mapping[str, Sequence[str]], release_namespace: str) -> None:
@@ -23,11 +23,11 @@ def provide(wanted: Mapping[str, Sequence[str]], release_namespace: str) -> None
         for target, listed in wanted.items():
             if tokens := {names.token_key(name): service_token(master, name) for name in listed}:
                 secrets.update(names.ACCOUNTS_SECRET, target, tokens)
-                console.print_text(
+                terminal.print_text(
                     f"The namespace {target} has the log store tokens of: {', '.join(listed)}."
                 )
     if secrets.read(LOG_STORE_SECRET, release_namespace):
-        console.print_text(
+        terminal.print_text(
             f"The log store accepts the shared token in the Secret {LOG_STORE_SECRET}, with which "
             "one pod can take the room of all services. docs/log-store.md says how to turn it off."
         )

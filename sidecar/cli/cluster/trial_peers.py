@@ -10,10 +10,10 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from sidecar.cli.cluster import peer_logins, rollout, secrets
 from sidecar.cli.cluster.peer_logins import Peers
-from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
 from sidecar.core.peers.fault import PeerFault
-from sidecar.sync.redis_client import CommandLine
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.sync.redis_client import CommandLine
 
 SECRET = "epochgate-peer-accounts"  # noqa: S105, only its name
 _ADMINISTRATOR = "cluster"

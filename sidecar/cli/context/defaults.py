@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any
 import click
 from click.core import ParameterSource
 
+from sidecar import terminal
 from sidecar.cli.context import folder
 from sidecar.cli.context.folder import SigningRole
-from sidecar.cli.output import console
 from sidecar.cli.output.next_command import (
     CONTEXT_DOMAIN,
     CONTEXT_KEYS,
@@ -249,5 +249,5 @@ def _read_values(root: click.Context, needed: Sequence[Default]) -> dict[str, ob
     if found is None:
         return {}
     values = use(root, folder.read(found))
-    console.print_text(f"context: {found}", err=True)
+    terminal.print_text(f"context: {found}", err=True)
     return {default.option: value for default in needed if (value := default.value(values))}

@@ -14,10 +14,10 @@ from typing import Literal
 import msgspec
 import yaml
 
-from sidecar import atomic_file, bounded_read, saved_text
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.config.as_written import yaml_limits
+from sidecar import terminal
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.host import atomic_file, bounded_read, saved_text
+from sidecar.terminal import CliError
 
 NAME = ".epochgate"
 FILE = "context.yaml"
@@ -85,7 +85,7 @@ def locate(named: Path | None) -> Path | None:
         if os.path.isdir(parent / NAME):  # noqa: PTH112, which is false instead of raising errors
             # The search ends here in any case: a context further up is that of another fleet.
             if problem := _access_problem(parent / NAME):
-                console.print_text(f"warning: the context is not used: {problem}", err=True)
+                terminal.print_text(f"warning: the context is not used: {problem}", err=True)
                 return None
             return (parent / NAME).resolve()
     return None
@@ -108,7 +108,7 @@ def read(folder: Path) -> Context:
         problem = f"{' '.join(str(error).split())}; the keys of this file are {keys}"
     else:
         return Context(folder, settings)
-    raise CliError(f"context: {file}: {problem}", console.CONFIGURATION)
+    raise CliError(f"context: {file}: {problem}", terminal.CONFIGURATION)
 
 
 def create(folder: Path, settings: Settings) -> None:
@@ -138,7 +138,7 @@ def require_private(folder: Path) -> None:
         CliError: it is not.
     """
     if folder.exists() and (problem := _access_problem(folder)):
-        raise CliError(f"context: {problem}", console.PERMISSION)
+        raise CliError(f"context: {problem}", terminal.PERMISSION)
 
 
 def _access_problem(folder: Path) -> str | None:

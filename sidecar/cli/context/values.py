@@ -7,17 +7,17 @@ import os
 from functools import cached_property
 from pathlib import Path
 
-from sidecar import saved_text, signer
+from sidecar import terminal
 from sidecar.cli.context.folder import Context, SigningRole
-from sidecar.cli.http_client import local_url
-from sidecar.cli.output import console
-from sidecar.cli.scaffold import accounts
-from sidecar.config import read
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.envelope import SIGNATURES_MAX
 from sidecar.core.objects import trust
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import KeyFileError
+from sidecar.deployment.http_client import local_url
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.runtime.host import saved_text, signer
+from sidecar.runtime.host.signer import KeyFileError
 
 
 class Values:
@@ -125,7 +125,7 @@ class Values:
                 try:
                     found[signer.load(file).key_id] = file
                 except KeyFileError as error:
-                    console.print_text(f"warning: a key is not used: {error}", err=True)
+                    terminal.print_text(f"warning: a key is not used: {error}", err=True)
         return found
 
     @cached_property

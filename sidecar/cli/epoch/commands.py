@@ -38,7 +38,7 @@ from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, lists_any_entry
 from sidecar.core.rules.profile import BASELINE
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 _Files = tuple[BytesOrDigest, BytesOrDigest, BytesOrDigest]  # policy, routes and profile
 

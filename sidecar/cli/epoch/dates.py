@@ -10,7 +10,7 @@ from sidecar.cli.fleet_status.clock_check import LAST_DATE_MS, TOLERANCE_MS, Clo
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 NOTICEABLE_MS = 5_000  # a smaller difference of clocks may be the delay of a reply
 SAME_END = 100  # two ends count as one if they differ by less than this part of the lifetime

@@ -12,7 +12,7 @@ from sidecar.cli.options.digest_options import RUNTIME_OPTIONS, merge_runtime
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.objects.services import NO_ENTRY
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY, service_route
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 _NOT_FOR_ONE_SERVICE = (
     "life_ms", "activation", "services", "regions", "instances", "tenants", "enforcement",

@@ -2,13 +2,13 @@
 
 from collections.abc import Sequence
 
+from sidecar import terminal
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 
 def read_in_force(options: PeerOptions, service: str) -> EpochPlan:
@@ -24,7 +24,7 @@ def read_in_force(options: PeerOptions, service: str) -> EpochPlan:
         if plan is None:
             raise CeremonyError("the peers have no epoch; see: epochgate epoch issue --help")
         if service not in plan.entries.by_service:
-            console.print_text(
+            terminal.print_text(
                 f"note: service {service} has no entry and uses the default", err=True
             )
         return plan.for_service(service)
@@ -32,4 +32,4 @@ def read_in_force(options: PeerOptions, service: str) -> EpochPlan:
     try:
         return target.run(job)
     except CeremonyError as error:
-        raise CliError(f"--for {service}: {error}", console.BAD_DATA) from None
+        raise CliError(f"--for {service}: {error}", terminal.BAD_DATA) from None

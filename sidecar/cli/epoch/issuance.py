@@ -16,13 +16,9 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.peer_repair import repair_peers
-from sidecar.authority.signing import (
-    epoch_checks,
-    object_signer,
-    peer_objects,
-)
+from sidecar.authority.signing import epoch_checks, object_signer, peer_objects
 from sidecar.cli.epoch import next_steps, region_checks
 from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.epoch.preparation import Planner, Prepared, Request, prepare
@@ -36,17 +32,18 @@ from sidecar.cli.options.peer_options import (
     peer_options,
     show_acks,
 )
-from sidecar.cli.output import console, questions
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import questions
 from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import Signer
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK, CeremonyError, advise
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK, CeremonyError, advise
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 LOOSENED_MAX = 20  # lines below the warning
 
@@ -179,7 +176,7 @@ def issue_epoch(
         subject = f"epoch {(follows or 0) + 1}"
         _print_changes(options, prepared, hint)
         for warning in prepared.warnings:
-            console.print_text(f"warning: {warning}", err=True)
+            terminal.print_text(f"warning: {warning}", err=True)
         print_preview(preview, subject, options.output)
         if options.dry_run:
             _print_dry_run(options, prepared, follows, subject)
@@ -190,7 +187,7 @@ def issue_epoch(
         sign = functools.partial(_sign_and_publish, prepared, signers, force=options.force)
         done = options.target.run(sign)
     except CeremonyError as error:
-        raise CliError(f"epoch: {error}", console.BAD_DATA) from None
+        raise CliError(f"epoch: {error}", terminal.BAD_DATA) from None
     try:
         _print_issued(options, prepared, done, for_services)
     finally:  # in this order, so that an unwritable file doesn't hide that the epoch is published
@@ -243,9 +240,9 @@ def _print_dry_run(
 ) -> None:
     end = format_time(prepared.before.now + prepared.plan.life_ms)
     if options.output == "json":
-        console.print_json({"follows": follows, "not_after": end, **prepared.as_json()})
+        terminal.print_json({"follows": follows, "not_after": end, **prepared.as_json()})
     else:
-        console.print_text(f"Nothing was signed; {subject} would end at {end}.", err=True)
+        terminal.print_text(f"Nothing was signed; {subject} would end at {end}.", err=True)
 
 
 def _print_changes(options: IssueOptions, prepared: Prepared, hint: str) -> None:
@@ -255,24 +252,24 @@ def _print_changes(options: IssueOptions, prepared: Prepared, hint: str) -> None
     number = before.epoch.seq
     looser = ", ".join(change.name for change in changes if change.looser)
     if looser:
-        console.print_text(
+        terminal.print_text(
             f"warning: less restrictive than epoch {number}: {looser}{hint}", err=True
         )
     for one in loosened[:LOOSENED_MAX]:
-        console.print_text(f"  {one}", err=True)
+        terminal.print_text(f"  {one}", err=True)
     if rest := loosened[LOOSENED_MAX:]:
-        console.print_text(f"  ... and {len(rest)} more; -o json lists all", err=True)
+        terminal.print_text(f"  ... and {len(rest)} more; -o json lists all", err=True)
     if options.output == "json":
         return
     if not changes:
-        console.print_text(f"no difference to epoch {number}", "")
+        terminal.print_text(f"no difference to epoch {number}", "")
         return
     rows = [
         (change.name, change.before, change.after, "looser" if change.looser else None)
         for change in changes
     ]
-    console.table([f"differs from {number}", "before", "after", "note"], rows)
-    console.print_text()
+    terminal.table([f"differs from {number}", "before", "after", "note"], rows)
+    terminal.print_text()
 
 
 def _print_issued(
@@ -294,13 +291,13 @@ def _print_issued(
         raise CliError(
             f"epoch {epoch.seq}: {acks} of {needed} needed peers stored it; a running authority "
             f"copies it to the others (see: epochgate epoch show); {advise(issued.results)}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     if prepared.replaces_other:
         _check_not_replaced(options, prepared.before.trust, issued)
     if options.output != "json":
         ends = next_steps.describe_end(epoch)
-        console.print_text(*ends, advice, f"  {undo}", err=True)
+        terminal.print_text(*ends, advice, f"  {undo}", err=True)
     reach.check(f"epoch {epoch.seq}", "whose sidecars go on serving under an earlier epoch")
 
 
@@ -314,5 +311,5 @@ def _check_not_replaced(options: IssueOptions, trust: Trust, issued: _Issued) ->
         raise CliError(
             f"epoch: a second authority is running and has replaced the new epoch: {text}; "
             f"{other_deployment.NEXT_STEP}",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from sidecar import clock
 from sidecar.authority.signing import epoch_diff, peer_objects, service_entries
 from sidecar.authority.signing.epoch_plan import (
     FIRST_LIFE_MS,
@@ -17,9 +16,10 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.audit.read.provenance_check import service_of
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.signing import peer_objects
@@ -15,8 +15,6 @@ from sidecar.cli.epoch.newest import read_newest_state
 from sidecar.cli.fleet_status import other_deployment
 from sidecar.cli.options.common_options import EXISTING_FOLDER
 from sidecar.cli.options.peer_options import PeerOptions, find_trust_file
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core import envelope
 from sidecar.core.log.record import DecisionRecord
 from sidecar.core.objects import services, signers
@@ -29,9 +27,11 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import FindBlob
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 OLDER_HINT = "for older ones, use --governance with the state folder of an authority"
 
@@ -87,7 +87,7 @@ def read_past(
         target = options.resolve()
         return target.run(lambda peers: _read_peers(peers, target.trust, limit, number, select))
     except CeremonyError as error:
-        raise CliError(f"epoch: {error}", console.BAD_DATA) from None
+        raise CliError(f"epoch: {error}", terminal.BAD_DATA) from None
 
 
 def read_files_of(
@@ -99,19 +99,19 @@ def read_files_of(
         CliError: the record names no policy, or a file cannot be found.
     """
     if record.epoch is None or record.policy_sha is None:
-        raise CliError("the sidecar had no policy when it made this decision", console.BAD_DATA)
+        raise CliError("the sidecar had no policy when it made this decision", terminal.BAD_DATA)
     past = read_past(options, folders, number=record.epoch.seq)
     signed = next((one.predicate for one in past.epochs if one.sha256 == record.epoch.sha), None)
     if signed is None:
         problem = f"epoch {record.epoch.seq} of the record is another one; is it this fleet's log?"
-        raise CliError(problem, console.BAD_DATA)
+        raise CliError(problem, terminal.BAD_DATA)
     service = service_of(record.inst)
     entries = enforcement.find_entries(signed, past.find, service)
     own = services.apply_entry(signed, (entries or {}).get(service, NO_ENTRY))
     policy, routes = past.find(record.policy_sha), past.find(own.routes.sha256)
     if entries is None or policy is None or routes is None:
         hint = "use --governance with the state folder of an authority that has it"
-        raise CliError(f"a file of epoch {record.epoch.seq} is missing; {hint}", console.BAD_DATA)
+        raise CliError(f"a file of epoch {record.epoch.seq} is missing; {hint}", terminal.BAD_DATA)
     return policy, routes
 
 
@@ -145,7 +145,7 @@ async def _read_peers(
     ):
         raise CeremonyError(f"{other.text}; {other_deployment.NEXT_STEP}")
     for note in state.notes:
-        console.print_text(f"note: {note}", err=True)
+        terminal.print_text(f"note: {note}", err=True)
     if state.newest is None:
         domains = await other_deployment.describe_other_domains(peers, trust.domain)
         raise CeremonyError(
@@ -184,7 +184,7 @@ def _read_folders(options: PeerOptions, folders: Sequence[Path], select: _Select
         raise CeremonyError(f"the report in {reports[0]} was made without --governance")
     found = GovernanceOptions(tuple(own), _trust_file(options, reports)).load()
     for fault in found.faults:
-        console.print_text(f"warning: {fault}", err=True)
+        terminal.print_text(f"warning: {fault}", err=True)
     newest_first = found.history.epochs[::-1]
     signed_by = {one.sha256: one.signed_by for one in newest_first if one.signed_by is not None}
     epochs = [one.body for one in newest_first if one.body and one.sha256 in signed_by]
@@ -196,5 +196,5 @@ def _trust_file(options: PeerOptions, reports: Sequence[Path]) -> Path | None:
     if trust_file is not None or not reports:
         return trust_file
     note = "note: the trust document is that of the report; to check with your own, use --trust"
-    console.print_text(note, err=True)
+    terminal.print_text(note, err=True)
     return reports[0] / "trust.json"

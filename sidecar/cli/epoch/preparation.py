@@ -25,18 +25,18 @@ from sidecar.cli.epoch import dates, region_checks, versions
 from sidecar.cli.epoch.newest import NewestEpoch, read_newest, read_newest_state
 from sidecar.cli.fleet_status import clock_check, other_deployment, reports
 from sidecar.cli.fleet_status.preview import Preview, read_preview
-from sidecar.cli.manifests import unmatchable_rules
 from sidecar.core import canonical
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY
-from sidecar.explain.policy.loosening import Loosening, list_loosening
-from sidecar.signer import Signer
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.policy.diff.loosening import Loosening, list_loosening
+from sidecar.policy.manifests import unmatchable_rules
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 
 @dataclass(frozen=True, slots=True)

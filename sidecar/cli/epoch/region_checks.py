@@ -8,15 +8,15 @@ operator may have to withdraw a permission while the regions are separated.
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.signing import missing_links, regions
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.authority.signing.peer_objects import PeerState
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Trust
-from sidecar.sync.peer_failures import CANNOT_FOLLOW, REJOIN, CeremonyError, group_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import CANNOT_FOLLOW, REJOIN, CeremonyError, group_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,5 +79,5 @@ def check_all_read(results: Mapping[str, str], trust: Trust, *, force: bool) -> 
         f"epoch: nothing was published, because another region may have an epoch with the next "
         f"number: {unread}; then repeat this command. To stop traffic now, use `epochgate halt`. "
         "If you are sure that nobody signs an epoch in that region, use --force",
-        console.UNAVAILABLE,
+        terminal.UNAVAILABLE,
     )

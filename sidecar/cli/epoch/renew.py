@@ -8,7 +8,7 @@ from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.epoch.issuance import IssueOptions, issue_epoch, issue_options
 from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.options.common_options import DURATION
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 EXAMPLE = """\b
 Example:

@@ -19,7 +19,7 @@ from sidecar.cli.options.common_options import DURATION
 from sidecar.cli.options.service_option import for_option
 from sidecar.core.objects.epoch import Epoch, Predicate
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_failures import CeremonyError
 
 EXAMPLE = """\b
 Example:

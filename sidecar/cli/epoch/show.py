@@ -11,7 +11,7 @@ import click
 import msgspec
 from msgspec import UNSET
 
-from sidecar import clock, saved_text
+from sidecar import terminal
 from sidecar.authority.signing import object_signer, service_entries
 from sidecar.cli.epoch.past import GOVERNANCE, Past, count_signers, read_past
 from sidecar.cli.options.common_options import FILE, output_option
@@ -20,8 +20,6 @@ from sidecar.cli.options.digest_options import (
 )
 from sidecar.cli.options.peer_options import PeerOptions, load_trust, peer_options
 from sidecar.cli.options.service_option import for_option
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Epoch, parse_unverified
@@ -31,7 +29,9 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import Enforcement, FindBlob
-from sidecar.file_kind import FileKind, mismatch
+from sidecar.runtime.host import clock, saved_text
+from sidecar.runtime.host.file_kind import FileKind, mismatch
+from sidecar.terminal import CliError
 
 SHOW_EXAMPLE = """\b
 Example:
@@ -79,7 +79,7 @@ def show(
     elif for_service is not None or folders:
         raise click.UsageError("--for and --governance look the epoch up, so leave out FILE")
     elif options.trust_file is None and options.config is None:
-        raise CliError("no trust document specified; use --trust trust.json", console.USAGE)
+        raise CliError("no trust document specified; use --trust trust.json", terminal.USAGE)
     else:
         trust = load_trust(options.trust_file) if options.trust_file else options.resolve().trust
         opened, entries = _read_epoch(file, trust), {}
@@ -100,9 +100,9 @@ def verify(*, trust_file: Path, file: Path, output: str) -> None:
     """
     parsed = _read_epoch(file, load_trust(trust_file))
     if output == "json":
-        console.print_json({"verified": True, "epoch": parsed.seq, "sha256": parsed.sha256})
+        terminal.print_json({"verified": True, "epoch": parsed.seq, "sha256": parsed.sha256})
     else:
-        console.print_text(f"verified: epoch {parsed.seq} {parsed.sha256}")
+        terminal.print_text(f"verified: epoch {parsed.seq} {parsed.sha256}")
 
 
 @click.command(epilog=HISTORY_EXAMPLE)
@@ -124,13 +124,13 @@ def history(
     past = read_past(options, folders, limit)
     views = [_view(one, past, for_service) for one in past.epochs]
     if output == "json":
-        console.print_json([_epoch_json(view) for view in views])
+        terminal.print_json([_epoch_json(view) for view in views])
         return
     headers = [
         "epoch", "sha256", "issued", "not after", "policy", "routes", "enforcement", "signed by",
         "reason",
     ]  # fmt: skip
-    console.table(headers, [_row(view) for view in views])
+    terminal.table(headers, [_row(view) for view in views])
 
 
 class _View(NamedTuple):
@@ -156,12 +156,12 @@ def _read_entries(
     if entries is not None:
         return entries
     if is_newest:
-        raise CliError(f"epoch: {service_entries.lost_index(issued.seq)}", console.BAD_DATA)
+        raise CliError(f"epoch: {service_entries.lost_index(issued.seq)}", terminal.BAD_DATA)
     problem = f"the list of the services with an entry in epoch {issued.seq} is missing"
     if service is not None:
         hint = "use --governance with the state folder of an authority that has it"
-        raise CliError(f"--for {service}: {problem}; {hint}", console.BAD_DATA)
-    console.print_text(f"warning: {problem}", err=True)
+        raise CliError(f"--for {service}: {problem}; {hint}", terminal.BAD_DATA)
+    terminal.print_text(f"warning: {problem}", err=True)
     return {}
 
 
@@ -178,7 +178,7 @@ def _read_epoch(file: Path, trust: Trust) -> Epoch:
                     f"--trust is version {trust.version} ({trust.sha256[:16]}); {hint}"
                 )
         problem = mismatch(file, FileKind.EPOCH) or f"{error}; {hint}"
-        raise CliError(f"epoch: {file}: {problem}", console.VERIFICATION_FAILED) from None
+        raise CliError(f"epoch: {file}: {problem}", terminal.VERIFICATION_FAILED) from None
 
 
 def _epoch_json(view: _View) -> dict[str, object]:
@@ -217,7 +217,7 @@ def _ms(value: int) -> str | None:
 def _print_epoch(view: _View, entries: Mapping[str, Entry], find: FindBlob, output: str) -> None:
     if output == "json":
         listed = {"entries": msgspec.to_builtins(entries, order="sorted")} if entries else {}
-        console.print_json(_epoch_json(view) | listed)
+        terminal.print_json(_epoch_json(view) | listed)
         return
     issued, predicate = view.epoch, view.epoch.predicate
     rows: list[tuple[str, object]] = [
@@ -247,11 +247,11 @@ def _print_epoch(view: _View, entries: Mapping[str, Entry], find: FindBlob, outp
     ]
     if predicate.services is not UNSET:
         rows.append(("entries", predicate.services.count))
-    console.table(["field", "value"], rows)
+    terminal.table(["field", "value"], rows)
     if entries:
-        console.print_text()
+        terminal.print_text()
         headers = ["entry of", "policy", "routes", "profile", "required digests", "enforcement"]
-        console.table(headers, [
+        terminal.table(headers, [
             [*_entry_row(name, entry), enforcement.of_entry(predicate, entry, find)]
             for name, entry in sorted(entries.items())
         ])  # fmt: skip

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.core import readable
@@ -9,10 +10,9 @@ from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
-from sidecar.fleet_view.names import list_names
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 
 async def check_readers(

@@ -6,16 +6,16 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.context.defaults import DECISION_ID
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
-from sidecar.cli.output import console
-from sidecar.cli.output.console import USAGE, CliError, print_json, table
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.explain import catalog
 from sidecar.explain.advice import ADVICE
 from sidecar.explain.alerts import ALERTS
 from sidecar.explain.retries import RETRY_NOTES
 from sidecar.explain.runbook import Runbook
+from sidecar.terminal import USAGE, CliError, print_json, table
 
 _WIDTH = 100
 _EXAMPLES = """\b
@@ -105,7 +105,7 @@ def _print_finding(
     if output == "json":
         print_json(finding.as_json())
     else:
-        console.print_text(*finding.lines())
+        terminal.print_text(*finding.lines())
 
 
 def _list(listed: str | None, output: str) -> None:
@@ -143,7 +143,7 @@ def _words(name: str) -> str:
 
 def _print_reason(reason: Reason) -> None:
     advice = ADVICE[reason.code]
-    console.print_text(
+    terminal.print_text(
         f"{reason.code} {reason.slug}: {reason.title}",
         "",
         f"Meaning     {advice.means}",
@@ -152,7 +152,7 @@ def _print_reason(reason: Reason) -> None:
         f"Retryable   {_yes_no(reason)}",
     )
     if reason in RETRY_NOTES:
-        console.print_text(f"            {RETRY_NOTES[reason]}")
+        terminal.print_text(f"            {RETRY_NOTES[reason]}")
 
 
 def _print_runbook(runbook: Runbook) -> None:
@@ -167,7 +167,7 @@ def _print_runbook(runbook: Runbook) -> None:
         lines += _wrap(f"{number:>3}. ", step.text)
         if step.command:
             lines.append(f"       {step.command}")  # in one line, so that it can be copied
-    console.print_text(*lines)
+    terminal.print_text(*lines)
 
 
 def _print_related(runbook: Runbook) -> None:
@@ -175,7 +175,7 @@ def _print_related(runbook: Runbook) -> None:
     if related:
         width = max(len(other.name) for other in related)
         lines = [f"  {other.name:<{width}}  {other.title}" for other in related]
-        console.print_text("", "See also, with `epochgate explain NAME`", *lines)
+        terminal.print_text("", "See also, with `epochgate explain NAME`", *lines)
 
 
 def _wrap(label: str, text: str) -> list[str]:

@@ -5,20 +5,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
+from sidecar import terminal
 from sidecar.audit.format import counted_denials, segments
 from sidecar.audit.read import journal_set, query
 from sidecar.audit.read.query import RecordFilter
 from sidecar.cli import status
 from sidecar.cli.explain import pruned_records
 from sidecar.cli.options.journal_options import format_time, progress_reporter
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.decision import problem_records
 from sidecar.core.decision.explanation import Explanation
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, StateChangeRecord
 from sidecar.core.reason import BY_CODE, ProtocolError
 from sidecar.explain.advice import ADVICE
+from sidecar.terminal import BAD_DATA, CliError
 
 _NAMES = (record.MODEL_ANNOTATION, record.SERVED_MODEL_ANNOTATION, record.TOOL_ANNOTATION)
 _ENDS = {
@@ -128,7 +128,7 @@ def of_request(decision_id: str, folders: Sequence[Path]) -> Finding:
     logs = journal_set.find_distinct(folders)
     for log in logs:
         found = [entry for _, entry in query.search(log, wanted, progress_reporter())]
-        console.show_progress("")
+        terminal.show_progress("")
         if found and isinstance(found[0], DecisionRecord):
             return replace(_of_records(found[0], found[1:]), counted=_counted_like(found[0], log))
     if (fate := pruned_records.describe(decision_id, logs)) is not None:

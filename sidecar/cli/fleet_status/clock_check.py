@@ -11,7 +11,6 @@ import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.output.trust_document import format_time
@@ -19,8 +18,9 @@ from sidecar.core.instant import WallMs
 from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.redis_client import Peer
 
 TOLERANCE_MS = 300_000
 WATCH_S = 1.5  # three default intervals of beats

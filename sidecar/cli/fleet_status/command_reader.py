@@ -2,15 +2,15 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.signing import regions
-from sidecar.cli.output import console
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Quorum
-from sidecar.sync.peer_failures import OK
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import OK
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 SHOWN_MIN = 2_000  # new reports, which take half a second to verify
 SLOW_MS = 1_000
@@ -65,8 +65,8 @@ class CommandReader(FleetReader):
         """Verify what was fetched, and return the instances."""
         if (count := self.core.fetched) < SHOWN_MIN:
             return super().verify(now)
-        console.show_progress(f"verifying the reports of {count:,} sidecars")
+        terminal.show_progress(f"verifying the reports of {count:,} sidecars")
         try:
             return super().verify(now)
         finally:
-            console.show_progress("")
+            terminal.show_progress("")

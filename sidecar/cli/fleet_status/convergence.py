@@ -16,8 +16,10 @@ from typing import Any
 import click
 from msgspec import UNSET
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.fleet import SILENT, Row
+from sidecar.authority.fleet_view.instances import Instance
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status import denials, live_fleet, reports
 from sidecar.cli.fleet_status.denials import Baseline, DenialCount, Result
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
@@ -25,12 +27,10 @@ from sidecar.cli.fleet_status.overview import format_share
 from sidecar.cli.fleet_status.watch_display import Display, FleetView, make_display
 from sidecar.cli.options.common_options import DURATION
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.epoch import Epoch
-from sidecar.fleet_view.instances import Instance
-from sidecar.fleet_view.names import list_names
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 DEFAULT_MAX_DENIALS = 5.0
 MAX_DENIALS = click.option(
@@ -118,13 +118,13 @@ def watch_fleet(
             f"{view.line} after {timeout_ms} ms; behind: {list_names(view.missing)}; the epoch "
             f"stays in force: wait longer with epochgate wait --epoch {epoch.seq}, or undo it with "
             "epochgate epoch rollback",
-            console.TIMED_OUT,
+            terminal.TIMED_OUT,
         )
 
 
 def _check_denials(view: FleetView, check: DenialCheck) -> None:
     if few := [one.service for one in view.denials if one.result is Result.TOO_FEW]:
-        console.print_text(
+        terminal.print_text(
             f"warning: denials of {list_names(few)} have risen, but there were too few "
             "requests to rule out chance; check again with epochgate status --fleet",
             err=True,

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import cache
 
 from sidecar.authority.archive import named_blobs
+from sidecar.authority.fleet_view.instances import Instance
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.epoch_impact import divergence_warnings
 from sidecar.core.objects.beat import Beat
@@ -12,9 +13,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import OBSERVED, PARTLY_OBSERVED, UNKNOWN, Enforcement
-from sidecar.fleet_view.instances import Instance
-from sidecar.sync import peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.redis_client import Peer
 
 EPOCHS_MAX = 16  # different epochs that are read; each pod could report another one
 

@@ -4,15 +4,15 @@ import asyncio
 from collections.abc import Collection, Sequence
 from collections.abc import Set as AbstractSet
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.command_reader import CommandReader
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Quorum
-from sidecar.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
-from sidecar.fleet_view.names import list_names
-from sidecar.sync.peer_failures import explain_failures
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import explain_failures
+from sidecar.runtime.sync.peer_reads import PeerLike
+from sidecar.terminal import CliError
 
 POLL_S = 0.1
 GAP_ADVICE = "look at the fleet with epochgate status --fleet, or select services with --service"
@@ -87,23 +87,23 @@ class LiveFleet(FleetWatch):
         await self.read()
         if self.reader.has_wrong_account:
             why = explain_failures(self.failures)
-            raise CliError(f"the fleet cannot be read {why}", console.UNAVAILABLE)
+            raise CliError(f"the fleet cannot be read {why}", terminal.UNAVAILABLE)
         if self.failures and not has_failed:
             why = explain_failures(self.failures)
-            console.print_text(f"note: not all peers return reports {why}", err=True)
+            terminal.print_text(f"note: not all peers return reports {why}", err=True)
 
 
 def print_warnings(instances: Sequence[Instance]) -> None:
     """Warn about sidecars whose clients may be denied although a command does not wait for them."""
     if names := [one.name for one in instances if one.is_running and one.figures.is_clock_wrong]:
-        console.print_text(
+        terminal.print_text(
             f"warning: the clock of {list_names(names)} differs from that of the authority, so the "
             "gate may close between two beats; see: epochgate explain wrong-clock",
             err=True,
         )
     for one in instances:
         if one.is_gone and not one.is_shut_down:
-            console.print_text(
+            terminal.print_text(
                 f"warning: {one.name} is not counted: it has been silent for "
                 f"{one.age_ms // 1000} s; see: epochgate explain silent-sidecar",
                 err=True,

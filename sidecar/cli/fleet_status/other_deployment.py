@@ -10,17 +10,17 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from sidecar import clock
 from sidecar.authority.fleet import FleetReader
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.fleet_status.clock_check import POLL_S, WATCH_S
 from sidecar.core.objects import beat, epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from sidecar.fleet_view.names import list_names
-from sidecar.sync.peer_reads import read_unverified
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_reads import read_unverified
+from sidecar.runtime.sync.redis_client import Peer
 
 NEXT_STEP = (
     "to work with that deployment, use its trust document; to start over, stop its authorities and "

@@ -5,27 +5,27 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view import problems
+from sidecar.authority.fleet_view.authorities import add_reported_silence, beats_read
+from sidecar.authority.fleet_view.instances import CONFIRM_MAX_MS, Instance
 from sidecar.authority.signing import regions
 from sidecar.cli.fleet_status.enforcement import read_enforcement, read_epoch_warnings
 from sidecar.cli.fleet_status.live_fleet import POLL_S, LiveFleet
 from sidecar.cli.fleet_status.region_problems import find_region_problems
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.decision.report_counters import Traffic
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch, Beats, BeatsRead
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules.enforcement import Enforcement
-from sidecar.fleet_view import problems
-from sidecar.fleet_view.authorities import add_reported_silence, beats_read
-from sidecar.fleet_view.instances import CONFIRM_MAX_MS, Instance
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, advise, explain_failures
-from sidecar.sync.redis_client import Peer
-from sidecar.telemetry.diagnosis.diagnosis import describe_authority
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, advise, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.telemetry.diagnosis.diagnosis import describe_authority
+from sidecar.terminal import CliError
 
 DIGEST_DIGITS = 8
 OLD_FIGURES_MS = 5_000  # the table shows the age of older counts
@@ -69,10 +69,10 @@ def print_fleet(
     if len(seen.failed) == len(target.addresses):
         what = "returned the reports" if seen.is_unreadable else "answered"
         why = explain_failures(seen.failed)
-        raise CliError(f"fleet: no peer {what} {why}", console.UNAVAILABLE)
+        raise CliError(f"fleet: no peer {what} {why}", terminal.UNAVAILABLE)
     found = [*seen.gaps, *problems.list_problems(seen.instances, seen.watch), *seen.warnings]
     if output == "json":
-        (console.print_json_line if one_line else console.print_json)({
+        (terminal.print_json_line if one_line else terminal.print_json)({
             "instances": [
                 {**one.row(), "enforcement": seen.enforcement.get(one.name)}
                 for one in seen.instances
@@ -90,21 +90,21 @@ def print_fleet(
         raise CliError(
             f"fleet: {', '.join(seen.unread)} may form a region that was not read, so sidecars may "
             f"be missing; {advise(seen.failed)}",
-            console.INCOMPLETE,
+            terminal.INCOMPLETE,
         )
 
 
 def _print_table(seen: Overview, found: Sequence[str]) -> None:
-    console.table(HEADERS, (_cells(one, seen.enforcement.get(one.name)) for one in seen.instances))
+    terminal.table(HEADERS, (_cells(one, seen.enforcement.get(one.name)) for one in seen.instances))
     # On standard error, so that scripts still get one line for each sidecar.
     used = [one for one in seen.watch.authorities if one.beat is not None]
     if used:
         states = ", ".join(f"{one.name} {one.state.value}" for one in used)
-        console.print_text("", f"authorities: {states}", err=True)
+        terminal.print_text("", f"authorities: {states}", err=True)
     for peer, result in sorted(seen.failed.items()):
-        console.print_text(f"note: peer {peer}: {result}", err=True)
+        terminal.print_text(f"note: peer {peer}: {result}", err=True)
     for problem in found:
-        console.print_text(f"warning: {problem}", err=True)
+        terminal.print_text(f"warning: {problem}", err=True)
 
 
 async def read_overview(
@@ -120,7 +120,7 @@ async def read_overview(
     try:
         trust = await peer_reads.find_newest_trust(peers, trust, clock.now().wall)
     except CeremonyError as error:
-        console.print_text(f"warning: {error}", err=True)
+        terminal.print_text(f"warning: {error}", err=True)
     live = LiveFleet(peers, trust.domain, services, trust.keys[Role.BEAT])
     loop, reader = asyncio.get_running_loop(), live.reader
     ends_s = loop.time() + CONFIRM_MAX_MS / 1000 + 2 * POLL_S

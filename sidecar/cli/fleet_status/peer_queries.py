@@ -6,10 +6,10 @@ The account of a command may lack the permission for them, so every answer is op
 import asyncio
 import re
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.replies import BatchReply
-from sidecar.sync.redis_connector import Connector
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync.redis_connector import Connector
 
 TIMEOUT_MS = 1_000
 REPLY_MAX_BYTES = 64 * 1024

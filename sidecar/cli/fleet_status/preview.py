@@ -8,19 +8,19 @@ from dataclasses import dataclass
 
 from msgspec import UNSET
 
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import epoch_impact
 from sidecar.authority.signing.epoch_impact import Denial, ReportingFleet
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
 from sidecar.authority.signing.service_entries import changed_services
 from sidecar.cli.fleet_status.reports import count_instances, read_instances
-from sidecar.cli.output import console
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.decision.snapshot import State
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Trust
-from sidecar.fleet_view.names import list_names
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +104,7 @@ def print_preview(preview: Preview, subject: str, output: str) -> None:
     lines += [f"warning: under {subject}, {risk}" for risk in preview.risks]
     lines += [f"note: {note}" for note in preview.notes]
     if lines:
-        console.print_text(*lines, err=True)
+        terminal.print_text(*lines, err=True)
 
 
 def _by_cause(denials: Mapping[str, Denial]) -> Iterator[str]:

@@ -2,13 +2,13 @@
 
 from collections.abc import Mapping, Sequence
 
-from sidecar import clock
 from sidecar.authority import peer_repair
 from sidecar.authority.signing import regions
 from sidecar.authority.signing.missing_links import MissingLinks
 from sidecar.core.objects.trust import Trust
-from sidecar.sync.peer_failures import REJOIN, group_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import REJOIN, group_failures
+from sidecar.runtime.sync.redis_client import Peer
 
 
 async def find_region_problems(

@@ -5,16 +5,16 @@ from collections.abc import Sequence
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.fleet import FleetReader
 from sidecar.cli.fleet_status.command_reader import CommandReader
-from sidecar.cli.output import console
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import explain_failures
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import explain_failures
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 POLL_S = 0.1
 RECENT_MS = 60_000
@@ -47,7 +47,7 @@ def _warn_once(text: str) -> None:
     printed: set[str] = context.meta.setdefault(__name__, set()) if context else set()
     if text not in printed:
         printed.add(text)
-        console.print_text(f"warning: {text}", err=True)
+        terminal.print_text(f"warning: {text}", err=True)
 
 
 def count_instances(part: int, total: int) -> str:
@@ -71,5 +71,5 @@ async def poll_reports(watch: FleetReader, ends_s: float) -> Sequence[Member] | 
     members = [member for member in await watch.read(now) if not watch.has_ended(member, now)]
     if watch.failures and not failed_before:
         why = explain_failures(watch.failures)
-        console.print_text(f"note: not all peers return reports {why}", err=True)
+        terminal.print_text(f"note: not all peers return reports {why}", err=True)
     return members

@@ -10,10 +10,10 @@ from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from sidecar import terminal
 from sidecar.authority.fleet import Row
 from sidecar.cli.fleet_status.denials import Comparison, Result
 from sidecar.cli.fleet_status.overview import DIGEST_DIGITS, format_share
-from sidecar.cli.output import console
 
 if TYPE_CHECKING:
     from rich.live import Live
@@ -76,7 +76,7 @@ def make_display(output: str) -> tuple[AbstractContextManager[object], Display]:
     # Imported here: a pipe needs no rich.
     from rich.live import Live  # noqa: PLC0415
 
-    live = Live(console=console.terminal(), refresh_per_second=10)
+    live = Live(console=terminal.terminal(), refresh_per_second=10)
     return live, _LiveDisplay(live)
 
 
@@ -103,14 +103,14 @@ def _cells(row: Row) -> list[object]:
 def _print_denials(view: FleetView) -> None:
     used = [one for one in view.denials if one.before.traffic.requests or one.after.requests]
     if any(one.after.requests for one in used):
-        console.print_text()
-        console.table(DENIAL_HEADERS, [
+        terminal.print_text()
+        terminal.table(DENIAL_HEADERS, [
             [one.service, format_share(one.before.traffic), format_share(one.after),
              one.result.value]
             for one in used
         ])  # fmt: skip
     elif view.denials:
-        console.print_text("note: no requests arrived, so denials were not compared", err=True)
+        terminal.print_text("note: no requests arrived, so denials were not compared", err=True)
 
 
 class _JsonDisplay:
@@ -134,7 +134,7 @@ class _JsonDisplay:
              "after": asdict(one.after), "result": one.result.value}
             for one in view.denials
         ]  # fmt: skip
-        console.print_json_line({
+        terminal.print_json_line({
             "event": event, "epoch": view.number, "elapsed_ms": view.elapsed_ms,
             "there": view.there, "missing": list(view.missing), "instances": list(view.rows),
             "denials": denials,
@@ -150,14 +150,14 @@ class _TextDisplay:
     def update(self, view: FleetView) -> None:
         if view.line != self._told:
             self._told = view.line
-            console.print_text(view.line, err=True)
+            terminal.print_text(view.line, err=True)
 
     def end(self, view: FleetView) -> None:
-        console.print_text()
-        console.table(HEADERS, map(_cells, view.rows))
+        terminal.print_text()
+        terminal.table(HEADERS, map(_cells, view.rows))
         _print_denials(view)
         if not view.missing:
-            console.print_text("", f"{view.line} after {view.elapsed_ms} ms")
+            terminal.print_text("", f"{view.line} after {view.elapsed_ms} ms")
 
 
 class _LiveDisplay:
@@ -172,7 +172,7 @@ class _LiveDisplay:
             caption += f"; {sum(one.after.denied for one in view.denials)} of {requests} denied"
         if len(rows := rows_for_terminal(view.rows)) < len(view.rows):
             caption += f"; {len(view.rows) - len(rows):,} more rows in: epochgate status --fleet"
-        self._live.update(console.make_table(HEADERS, map(_cells, rows), caption))
+        self._live.update(terminal.make_table(HEADERS, map(_cells, rows), caption))
 
     def end(self, view: FleetView) -> None:
         """Leave the last table on the terminal, and add the denials."""

@@ -8,6 +8,7 @@ from typing import Any
 import click
 import msgspec
 
+from sidecar import terminal
 from sidecar.cli.governance import log_source, peer_logs, verification
 from sidecar.cli.governance.export import export
 from sidecar.cli.governance.instances import instances
@@ -15,18 +16,17 @@ from sidecar.cli.governance.named_objects import NamedObjects
 from sidecar.cli.governance.recover import recover
 from sidecar.cli.governance.verification import BEAT, LogCheck, LogKeys, Sighting
 from sidecar.cli.governance.witness_check import ask_witnesses
-from sidecar.cli.http_client import check_url
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.journal_options import format_time
 from sidecar.cli.options.peer_options import PeerOptions, load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import USAGE, CliError, print_json, table
 from sidecar.core.issuer import governance as governed
 from sidecar.core.log import note
 from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.signers import NamedKey
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.deployment.http_client import check_url
+from sidecar.terminal import USAGE, CliError, print_json, table
 
 DEFAULT_URL = "http://127.0.0.1:17013"
 SHOWN = 16  # characters of a digest in a table
@@ -89,7 +89,7 @@ def log(context: click.Context, /, output: str, **options: Any) -> None:  # noqa
     """
     check = _check_log(**options)
     if check.status:
-        console.print_text(f"{check.result}: {check.problem}; nothing is listed", err=True)
+        terminal.print_text(f"{check.result}: {check.problem}; nothing is listed", err=True)
         context.exit(check.status)
     entries = _governance_entries(check)
     named = _find_objects(entries, options["folders"], options["trust_file"], options["config"])
@@ -129,10 +129,10 @@ def verify(context: click.Context, /, output: str, **options: Any) -> None:  # n
     else:
         size = 0 if check.head is None else check.head.size
         count = sum(entry.type in governed.KINDS for entry in _governance_entries(check))
-        console.print_text(f"{check.result}: {size} records, {count} governance entries")
+        terminal.print_text(f"{check.result}: {size} records, {count} governance entries")
         for warning in check.warnings:
-            console.print_text(f"  {'warning':<11}  {warning}")
-        console.print_findings(check.problem, check.checked, check.unchecked)
+            terminal.print_text(f"  {'warning':<11}  {warning}")
+        terminal.print_findings(check.problem, check.checked, check.unchecked)
     context.exit(check.status)
 
 

@@ -9,20 +9,20 @@ from urllib.parse import urlsplit
 
 import click
 
+from sidecar import terminal
 from sidecar.audit_report import governance
 from sidecar.audit_report.governance import Governance, NoGovernanceError
 from sidecar.audit_report.period import Period
 from sidecar.authority.evidence import download, folder
 from sidecar.cli.governance.named_objects import NamedObjects
-from sidecar.cli.http_client import local_url, open_url
 from sidecar.cli.options import port_forward
 from sidecar.cli.options.common_options import FOLDER, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE, CliError
-from sidecar.config import read
-from sidecar.config.sections import PeerAddress
 from sidecar.core.reason import ProtocolError
+from sidecar.deployment.http_client import local_url, open_url
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, USAGE, CliError
 
 EXAMPLE = """\b
 Example:
@@ -65,7 +65,7 @@ def export(
     with tempfile.TemporaryDirectory(dir=out.resolve().parent, prefix=".export-") as temporary:
         copy, trust_file = Path(temporary, "copy"), Path(temporary, "trust.json")
         trust_file.write_bytes(trusted.raw)
-        console.show_progress(f"copying from {source}")
+        terminal.show_progress(f"copying from {source}")
         found = _copy(source, copy, trust_file)
         if any(log.report.verified for log in found.logs):
             _write(folder.envelope_path(copy, trusted.sha256), trusted.raw)
@@ -74,18 +74,18 @@ def export(
             found = governance.load([copy], trust_file, period=_NO_TIME)
         counts, warnings = _count(found), _warnings(found, has_peers=target is not None)
         copy.rename(out.resolve())
-    console.show_progress("")
+    terminal.show_progress("")
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             {"folder": str(out), **counts, "warnings": warnings, "faults": list(found.faults)}
         )
     else:
         listed = ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in counts.items())
-        console.print_text(f"exported to {out}", f"  {listed}")
+        terminal.print_text(f"exported to {out}", f"  {listed}")
         for label, lines in (("warning", warnings), ("failed", found.faults)):
             for line in lines:
-                console.print_text(f"{label}: {line}", err=True)
-    context.exit(console.VERIFICATION_FAILED if found.faults else 0)
+                terminal.print_text(f"{label}: {line}", err=True)
+    context.exit(terminal.VERIFICATION_FAILED if found.faults else 0)
 
 
 def _default_source(config_file: Path | None) -> str:

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 import click
 import msgspec
 
+from sidecar import terminal
 from sidecar.audit_report.period import Period
 from sidecar.authority.evidence.instance_history import Instances
 from sidecar.authority.instances.day_list import ListedInstance
@@ -12,7 +13,6 @@ from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.governance_options import GovernanceOptions, governance_options
 from sidecar.cli.options.journal_options import format_time
 from sidecar.cli.options.period_options import period_options
-from sidecar.cli.output import console
 
 EXAMPLE = """\b
 Example:
@@ -47,20 +47,20 @@ def instances(
         spans = {"covered": covered, "gaps": lists.gaps(period)}
         more = msgspec.to_builtins({**spans, "surplus": lists.surplus_during(period)})
         shown = [_instance_json(one) for one in found]
-        console.print_json({"instances": shown, **more, "faults": faults})
+        terminal.print_json({"instances": shown, **more, "faults": faults})
     else:
         headers = ("instance", "service", "version", "first report", "last report", "logs")
-        console.table((*headers, "records"), map(_row, found))
+        terminal.table((*headers, "records"), map(_row, found))
         if covered:
             first, last = format_time(covered[0].since_ms), format_time(covered[-1].until_ms)
-            console.print_text(f"the lists reach from {first} to {last}", err=True)
+            terminal.print_text(f"the lists reach from {first} to {last}", err=True)
         for warning in _warnings(lists, period) if covered else [NO_LIST]:
-            console.print_text(f"warning: {warning}", err=True)
+            terminal.print_text(f"warning: {warning}", err=True)
         for fault in faults:
-            console.print_text(f"failed: {fault}", err=True)
+            terminal.print_text(f"failed: {fault}", err=True)
     if faults:
-        context.exit(console.VERIFICATION_FAILED)
-    context.exit(0 if covered or found else console.UNVERIFIABLE)
+        context.exit(terminal.VERIFICATION_FAILED)
+    context.exit(0 if covered or found else terminal.UNVERIFIABLE)
 
 
 def _row(one: ListedInstance) -> list[object]:

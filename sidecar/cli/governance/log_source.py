@@ -6,14 +6,14 @@ import urllib.error
 from http import HTTPStatus
 from pathlib import Path
 
-from sidecar import bounded_read
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import tlog_client
 from sidecar.authority.evidence.folder import LOG
-from sidecar.cli.http_client import check_url, open_url
-from sidecar.cli.output.console import UNAVAILABLE, CliError
 from sidecar.core.log import checkpoint, merkle, note, tiles
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.deployment.http_client import check_url, open_url
+from sidecar.runtime.host import bounded_read
+from sidecar.terminal import UNAVAILABLE, CliError
 
 CHECKPOINT = "checkpoint"
 TIMEOUT_S = 10

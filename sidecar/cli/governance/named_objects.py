@@ -17,8 +17,8 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
-from sidecar.sync import peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.redis_client import Peer
 
 # So many of the largest objects fit into one reply of a peer.
 BLOBS_AT_ONCE, ENVELOPES_AT_ONCE = 3, 24

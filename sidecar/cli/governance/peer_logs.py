@@ -5,7 +5,6 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from sidecar import clock
 from sidecar.authority.governance_peers import GovernancePeers, StoredLog
 from sidecar.authority.signing import trust_floors
 from sidecar.cli.governance.verification import LogKeys
@@ -15,9 +14,10 @@ from sidecar.core.issuer.governance_history import LogCopy
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.trust import LogHead, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 
 @dataclass(frozen=True, slots=True)

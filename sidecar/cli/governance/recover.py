@@ -20,8 +20,10 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock, signer
+from sidecar import terminal
 from sidecar.audit.format import checkpoints
+from sidecar.authority.governance import folder as folders
+from sidecar.authority.governance.folder import LocalLog
 from sidecar.authority.governance_peers import GovernancePeers
 from sidecar.authority.signing import regions
 from sidecar.cli.governance import log_source, peer_logs
@@ -29,11 +31,8 @@ from sidecar.cli.governance.peer_logs import PeerLog, PeerLogs
 from sidecar.cli.governance.verification import TWO_HISTORIES, LogKeys, read_copy
 from sidecar.cli.options.common_options import FILE, text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import UNAVAILABLE, USAGE, VERIFICATION_FAILED, CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
 from sidecar.cli.output.unreached_regions import Reach
-from sidecar.config import read
 from sidecar.core import canonical
 from sidecar.core.issuer import governance, governance_history
 from sidecar.core.issuer.governance_history import LogCopy
@@ -42,11 +41,12 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.governance import folder as folders
-from sidecar.processes.governance.folder import LocalLog
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner, KeyFileError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.config import read
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner, KeyFileError
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import UNAVAILABLE, USAGE, VERIFICATION_FAILED, CliError
 
 POLL_S = 0.1
 WAIT_MS = 3000  # for the first beat, beyond two intervals
@@ -127,18 +127,18 @@ def recover(
     quorum, again = fleet.trust.body.quorum, (*FLEET_OPTIONS, "--from")
     reach = Reach({**fleet.results, **failures}, quorum, quorum.w, ("governance", "recover"), again)
     if output == "json":
-        console.print_json({"logs": [
+        terminal.print_json({"logs": [
             {"result": one.result, "origin": one.head.origin, "size": one.head.size,
              "root": one.head.root, "signing": one.is_signing, "detail": one.text}
             for one in outcomes
         ], **reach.as_json()})  # fmt: skip
     else:
         lines = [f"{one.result}: {one.head.origin}: {one.text}" for one in outcomes]
-        console.print_text(*lines or ["the peers know no governance log, so nothing is missing"])
+        terminal.print_text(*lines or ["the peers know no governance log, so nothing is missing"])
     reach.check("governance recover", "whose authority may still lack its log")
     results = {one.result for one in outcomes}
     if "lost" in results and results.isdisjoint(("restored", "continued")):
-        click.get_current_context().exit(console.FAILURE)
+        click.get_current_context().exit(terminal.FAILURE)
 
 
 async def _recover_all(fleet: PeerLogs, request: Request) -> list[Outcome]:

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 
 from sidecar.audit.read import tlog_client
 from sidecar.cli.governance import log_source
-from sidecar.cli.output.console import UNVERIFIABLE, VERIFICATION_FAILED
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.issuer import governance
 from sidecar.core.issuer.governance_history import LogCopy, open_checkpoint
@@ -23,6 +22,7 @@ from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import Record, StateChangeRecord
 from sidecar.core.objects.trust import LogHead
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.terminal import UNVERIFIABLE, VERIFICATION_FAILED
 
 LOOKS, PAUSE_S = 20, 0.1  # the public files are written shortly after the log
 BEAT = "a heartbeat"

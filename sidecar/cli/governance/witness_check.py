@@ -13,12 +13,12 @@ from sidecar.cli.governance.verification import (
     Sighting,
     compare_checkpoints,
 )
-from sidecar.cli.output.console import UNAVAILABLE, CliError
 from sidecar.core.issuer.governance_history import LogCopy
 from sidecar.core.log import cosignature, proof
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.sync.witness_client import WitnessClient, WitnessError, open_session
+from sidecar.runtime.sync.witness_client import WitnessClient, WitnessError, open_session
+from sidecar.terminal import UNAVAILABLE, CliError
 
 
 async def ask_witnesses(check: LogCheck, urls: Sequence[str], keys: LogKeys, trust: Trust) -> None:

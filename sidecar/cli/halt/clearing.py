@@ -8,7 +8,8 @@ import difflib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer, regions
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders
@@ -16,8 +17,6 @@ from sidecar.cli.fleet_status import reports
 from sidecar.cli.halt import compacting, delivery, old_processes, quarantine
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
 from sidecar.cli.output.trust_document import format_time
 from sidecar.core.decision.partial_halts import halt_reason
@@ -25,10 +24,11 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import CLEAR_ROLES, Order
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
-from sidecar.fleet_view.names import list_names
-from sidecar.signer import Signer
-from sidecar.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 
 def clear_halt(
@@ -50,15 +50,15 @@ def clear_halt(
         object_signer.select_keys(trust, CLEAR_ROLES, keys, "a clear", clock.now().wall)
         for line in _preview(found, members, halt_id, halt):
             if output != "json" or line.startswith("warning:"):
-                console.print_text(line, err=True)
+                terminal.print_text(line, err=True)
         order = object_signer.make_order(
             trust, delivery.fresh_id(), replace(request, clears=halt_id), keys, clock.now().wall
         )
     except CeremonyError as error:
         if not found.answered:  # the keys may belong to a newer trust document
             why = explain_failures(found.results)
-            raise CliError(f"clear: no peer answered {why}", console.UNAVAILABLE) from None
-        raise CliError(f"clear: {error}", console.BAD_DATA) from None
+            raise CliError(f"clear: no peer answered {why}", terminal.UNAVAILABLE) from None
+        raise CliError(f"clear: {error}", terminal.BAD_DATA) from None
     repaired, results = target.run(lambda peers: _deliver(peers, found, order))
     reach = delivery.find_reach(trust, results, repaired)
     undo, others = None, [one for one in found.orders.active if one is not halt]
@@ -73,10 +73,10 @@ def clear_halt(
         fields["still_in_force"] = [one.body.halt_id for one in others]
     delivery.print_delivery("clear", reach, results, output, fields)
     if undo and output != "json":
-        console.print_text("To undo this, halt again:", f"  {undo}", err=True)
+        terminal.print_text("To undo this, halt again:", f"  {undo}", err=True)
     compacting.compact_if_due(target, found, request.requested_by, keys)
     if halt and halt.body.scope.kind == "tool" and (old := old_processes.after_clear(members)):
-        console.print_text(f"warning: clear: {old}", err=True)
+        terminal.print_text(f"warning: clear: {old}", err=True)
     _warn_of_other_halts(others, members)
     reach.check("clear", "whose sidecars may stay closed")
 
@@ -92,7 +92,7 @@ def _warn_of_other_halts(others: Sequence[Order], members: Sequence[Member]) -> 
     """Print a warning if other halts keep reporting instances from serving."""
     if names := [member.name for member in members if _stops(others, member)]:
         count = reports.count_instances(len(names), len(members))
-        console.print_text(
+        terminal.print_text(
             f"warning: clear: other halts still stop {count}: {list_names(names)}; see: "
             "epochgate halts",
             err=True,
@@ -105,26 +105,26 @@ def _only_halt(found: PeerOrders, members: Sequence[Member]) -> str:
     if len(active) == 1 and found.answered >= need and unread is None:
         return active[0].body.halt_id
     for halt in sorted(active, key=lambda order: order.body.issued_at):
-        console.print_text(_describe(halt), f"  {_same_command(halt)}", err=True)
+        terminal.print_text(_describe(halt), f"  {_same_command(halt)}", err=True)
     if found.answered < need:
         raise CliError(
             f"clear: without an ID, all halts must be known, but {found.answered} of {need} needed "
             f"peers answered {explain_failures(found.results)}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     if unread is not None:
         raise CliError(
-            f"clear: without an ID, all halts must be known, but {unread}", console.UNAVAILABLE
+            f"clear: without an ID, all halts must be known, but {unread}", terminal.UNAVAILABLE
         )
     if active:
         raise CliError(
             f"clear: {len(active)} halts are in force; choose one with a command above",
-            console.USAGE,
+            terminal.USAGE,
         )
     hint = "if requests are denied, see: epochgate status"
     if names := _quarantined(members):
         hint = f"the quarantine of {names} needs its ID (see: epochgate evidence) or --quarantine"
-    raise CliError(f"clear: no halt is in force; {hint}", console.BAD_DATA)
+    raise CliError(f"clear: no halt is in force; {hint}", terminal.BAD_DATA)
 
 
 def _preview(

@@ -7,6 +7,7 @@ import re
 
 import click
 
+from sidecar import terminal
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.cli.halt import clearing, compacting, halting, quarantine
 from sidecar.cli.halt import scope as scopes
@@ -17,8 +18,7 @@ from sidecar.cli.options.peer_options import (
     load_keys,
     peer_options,
 )
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 _ID = re.compile(r"[0-9a-f]{32}")
 
@@ -156,13 +156,13 @@ def clear(
         raise CliError(
             f"clear: {halt_id!r} is not the ID of a halt, which has 32 digits 0-9 a-f; see: "
             "epochgate halts",
-            console.USAGE,
+            terminal.USAGE,
         )
     if compact and (halt_id or is_quarantine or sidecars):
         message = "clear: --compact ends no halt; leave out HALT_ID, --quarantine and --sidecar"
-        raise CliError(message, console.USAGE)
+        raise CliError(message, terminal.USAGE)
     if force and not compact:
-        raise CliError("clear: --force has an effect only with --compact", console.USAGE)
+        raise CliError("clear: --force has an effect only with --compact", terminal.USAGE)
     request = OrderRequest(said["reason"], clears=halt_id, requested_by=said["by"])
     target, signers = options.resolve(), load_keys(keys)
     places = [place.strip() for value in sidecars for place in value.split(",") if place.strip()]

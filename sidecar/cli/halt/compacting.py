@@ -8,22 +8,22 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.signing import object_signer, regions
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders, count_orders
 from sidecar.cli.epoch.versions import find_old_readers
 from sidecar.cli.halt import delivery, quarantine
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core import readable
 from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.halt import Order
-from sidecar.signer import Signer
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 DELETION_S = 5.0  # the longest wait for the next orders to leave a peer
 POLL_S = 0.1
@@ -62,7 +62,7 @@ def compact(
             "clear: the compaction is in force, but the replaced orders were not deleted "
             f"({held}); a running authority deletes them if its account may; to update accounts of "
             "earlier releases, run: epochgate peers accounts",
-            console.INCOMPLETE,
+            terminal.INCOMPLETE,
         )
 
 
@@ -75,10 +75,10 @@ def compact_if_due(target: PeerTarget, found: PeerOrders, by: str, keys: Sequenc
     try:
         _, _, results = target.run(lambda peers: _publish(peers, target, request, keys))
     except CliError as error:
-        console.print_text(f"warning: the peers hold {count} orders; {error.message}", err=True)
+        terminal.print_text(f"warning: the peers hold {count} orders; {error.message}", err=True)
         return
     if peer_failures.OK in results.values():
-        console.print_text(
+        terminal.print_text(
             f"The peers held {count} orders, so a compaction now replaces the ended ones. Versions "
             "before 0.4.0 cannot read it.",
             err=True,
@@ -98,14 +98,16 @@ async def _publish(
     _check_all_read(found)
     known = found.orders.union(found.outdated.orders)
     if known.orders == found.orders.active:
-        raise CliError("clear: no halt has ended, so there is nothing to compact", console.BAD_DATA)
+        raise CliError(
+            "clear: no halt has ended, so there is nothing to compact", terminal.BAD_DATA
+        )
     answering = peer_reads.answering(peers, found.results)
     too_old = await find_old_readers(answering, trust, [readable.COMPACTIONS], members, now)
     if too_old and not force:
         raise CliError(
             f"clear: no compaction was signed, because {too_old[0]}. Upgrade them first. With "
             "--compact --force, older sidecars deny all requests until they are upgraded",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )
     named = (beat.body.halts.seq for beat in await peer_reads.read_beats(answering, trust, now))
     numbers = (trust.body.floors.halt, *named)
@@ -114,9 +116,9 @@ async def _publish(
         request = replace(request, compaction=content)
         order = object_signer.make_order(trust, delivery.fresh_id(), request, keys, now)
     except CeremonyError as error:
-        raise CliError(f"clear: {error}", console.BAD_DATA) from None
+        raise CliError(f"clear: {error}", terminal.BAD_DATA) from None
     for ended in filter(halt.OrderSet((order,)).is_replaced, found.orders.active):
-        console.print_text(
+        terminal.print_text(
             f"warning: clear: halt {ended.body.halt_id} ({ended.body.scope}) was ended by keys "
             "that are now revoked, and stays ended; if you still need it, halt again",
             err=True,
@@ -132,7 +134,7 @@ def _check_all_read(found: PeerOrders) -> None:
         problem = f"{found.answered} of {quorum.r} needed peers answered {why}"
     if problem is not None:
         message = f"clear: no compaction was signed, because {problem}"
-        raise CliError(message, console.UNAVAILABLE)
+        raise CliError(message, terminal.UNAVAILABLE)
 
 
 async def _wait_for_deletion(

@@ -3,23 +3,23 @@
 import asyncio
 from collections.abc import Mapping, Sequence
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.peer_repair import repair_peers
 from sidecar.authority.signing import regions
 from sidecar.authority.signing.order_delivery import publish_order
 from sidecar.authority.signing.peer_holdings import HoldingsReader
 from sidecar.cli.options.peer_options import show_acks
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerFault
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK, advise
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK, advise
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 ID_BYTES = 16
 SLOW_S = 0.25  # after this time, the user learns which peers the command waits for
@@ -41,7 +41,7 @@ async def deliver(peers: Sequence[Peer], trust: Trust, order: Order) -> dict[str
 
     def print_progress() -> None:
         if stored:
-            console.print_text(
+            terminal.print_text(
                 f"The {order.body.action} is stored on {', '.join(stored)}, where sidecars can "
                 "read it. Waiting for the other peers.",
                 err=True,
@@ -106,10 +106,10 @@ def print_delivery(
         if any(result.startswith(PeerFault.TIMEOUT.value) for result in results.values()):
             outcome = " in time, but a slow peer may still do so (see: epochgate halts)"
         raise CliError(
-            f"{name}: no peer stored it{outcome}; {advise(results)}", console.UNAVAILABLE
+            f"{name}: no peer stored it{outcome}; {advise(results)}", terminal.UNAVAILABLE
         )
     if acks < need and not reach.unreached:
-        console.print_text(
+        terminal.print_text(
             f"warning: {name}: {acks} of {need} needed peers stored it; a running authority copies "
             "it to the others",
             err=True,

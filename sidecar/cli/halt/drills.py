@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from dataclasses import replace
 
-from sidecar import clock
 from sidecar.authority.growth import peer_usage
 from sidecar.authority.growth.limits import Limit
 from sidecar.authority.signing.object_signer import OrderRequest
@@ -12,8 +11,9 @@ from sidecar.cli.fleet_status import reports
 from sidecar.core import readable
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 
 async def prepare_drill(

@@ -9,8 +9,9 @@ from collections.abc import Sequence
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.fleet import FleetReader
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.order_delivery import publish_order
@@ -20,19 +21,18 @@ from sidecar.cli.fleet_status.live_fleet import GAP_ADVICE
 from sidecar.cli.halt.drills import prepare_drill
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, key_option, load_keys, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.fleet_view.names import list_names
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import Signer
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 ID_BYTES = 16
 EXAMPLE = """\b
@@ -81,7 +81,7 @@ def halt_check(
             lambda peers: _run_drill(peers, target.trust, signers, service, timeout_ms)
         )
     except CeremonyError as error:
-        raise CliError(f"halt-check: {error}", console.BAD_DATA) from None
+        raise CliError(f"halt-check: {error}", terminal.BAD_DATA) from None
     _print_quotes(quoted, reader.gaps, reach, output)
     reach.check("halt-check", "and a halt would not reach it either")
     _check_quotes(quoted, reader, timeout_ms)
@@ -104,7 +104,7 @@ async def _run_drill(
     if len(watch.failures) == len(peers):
         why = explain_failures(watch.failures)
         what = "returned the reports" if watch.has_wrong_account else "answered"
-        raise CliError(f"halt-check: no peer {what} {why}", console.UNAVAILABLE)
+        raise CliError(f"halt-check: no peer {what} {why}", terminal.UNAVAILABLE)
     if service is not None and service not in services:
         await _warn_of_silent_service(peers, trust.domain, service)
     challenge = _fresh_challenge()
@@ -117,7 +117,7 @@ async def _run_drill(
     results = await publish_order(peers, trust, order)
     if peer_failures.OK not in results.values():
         why = explain_failures(results)
-        raise CliError(f"halt-check: no peer stored the drill {why}", console.UNAVAILABLE)
+        raise CliError(f"halt-check: no peer stored the drill {why}", terminal.UNAVAILABLE)
     ends_s = began_s + timeout_ms / 1000
     again = ("halt-check", *(("--service", service) if service else ()))
     reach = Reach(results, quorum, quorum.w, again, (*FLEET_OPTIONS, "--key", "--timeout"))
@@ -127,17 +127,17 @@ async def _run_drill(
 async def _warn_of_silent_service(peers: Sequence[Peer], domain: str, service: str) -> None:
     everybody = await FleetReader(peers, domain).read(clock.now())
     hint = suggest_name(service, {member.report.body.service for member in everybody})
-    console.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
+    terminal.print_text(f"warning: halt-check: no service {service} reports{hint}", err=True)
 
 
 def _check_quotes(quoted: Quoted, reader: CommandReader, timeout_ms: int) -> None:
     if gaps := reader.gaps:
         problem = f"cannot look at all sidecars: {'; '.join(gaps)}; {GAP_ADVICE}"
-        raise CliError(f"halt-check: {problem}", console.TIMED_OUT)
+        raise CliError(f"halt-check: {problem}", terminal.TIMED_OUT)
     missing = [name for name, ms in quoted.items() if ms is None]
     if missing or not quoted:
         names = (list_names(missing) or "no instance reports") + reader.timeout_advice
-        raise CliError(f"halt-check: no answer in {timeout_ms} ms: {names}", console.TIMED_OUT)
+        raise CliError(f"halt-check: no answer in {timeout_ms} ms: {names}", terminal.TIMED_OUT)
 
 
 def _drill(challenge: str, service: str | None) -> OrderRequest:
@@ -168,12 +168,12 @@ async def _wait_for_quotes(
 def _print_quotes(quoted: Quoted, gaps: Sequence[str], reach: Reach, output: str) -> None:
     if output == "json":
         is_ok = bool(quoted) and None not in quoted.values() and not gaps
-        console.print_json(
+        terminal.print_json(
             {"quoted": quoted, "ok": is_ok and not reach.unreached, **reach.as_json()}
         )
         return
     rows = [(name, "unknown" if ms is None else f"{ms} ms") for name, ms in sorted(quoted.items())]
-    console.table(("instance", "quoted after"), rows)
+    terminal.table(("instance", "quoted after"), rows)
 
 
 def _fresh_challenge() -> str:

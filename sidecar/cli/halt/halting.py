@@ -14,7 +14,8 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.cli.fleet_status import other_deployment, reports
@@ -24,19 +25,18 @@ from sidecar.cli.halt.invocation_findings import BEFORE_SIGNING
 from sidecar.cli.halt.known_names import KnownNames
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.decision.partial_halts import halt_reason
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects import halt
 from sidecar.core.objects.halt import HALT_ROLES, Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.fleet_view.names import list_names
-from sidecar.signer import Signer
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, advise
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError, advise
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 LOOK_UP_S = 1.0  # for the first answer; until a peer answers, none could store the halt either
 OTHERS_S = 0.2  # for the other answers, after one that does not confirm the halt
@@ -76,7 +76,7 @@ def place_halt(
     trust = target.trust
     if request.kind in BEFORE_SIGNING:
         with suppress(OSError):  # a closed pipe or a full disk must not prevent the halt
-            console.print_text(f"note: halt: {BEFORE_SIGNING[request.kind]}", err=True)
+            terminal.print_text(f"note: halt: {BEFORE_SIGNING[request.kind]}", err=True)
     try:
         if route is not None or _key_problem(trust, keys):
             trust = target.run(lambda peers: _look_up(peers, target.trust, keys, route))
@@ -87,7 +87,7 @@ def place_halt(
         now = clock.now().wall
         order = object_signer.sign_order(trust, delivery.fresh_id(), request, keys, now)
     except CeremonyError as error:
-        raise CliError(f"halt: {error}", console.BAD_DATA) from None
+        raise CliError(f"halt: {error}", terminal.BAD_DATA) from None
     _print_outcome(order, target.run(lambda peers: _publish(peers, trust, order)), output)
 
 
@@ -152,7 +152,7 @@ async def _publish(peers: Sequence[Peer], trust: Trust, order: Order) -> _Outcom
 
 def _print_stored(order: Order, results: dict[str, str]) -> None:
     if stored := [peer for peer, result in results.items() if result == peer_failures.OK]:
-        console.print_text(
+        terminal.print_text(
             f"The halt {order.body.halt_id} is stored on {', '.join(stored)}. Reading the fleet to "
             "show what it stops; Ctrl-C does not undo the halt.",
             err=True,
@@ -190,12 +190,12 @@ def _print_outcome(order: Order, outcome: _Outcome, output: str) -> None:
     delivery.print_delivery("halt", reach, outcome.results, output, fields)
     _check_accepted(order, outcome)
     if outcome.too_old:
-        console.print_text(f"warning: halt: {old_processes.after_halt(outcome.too_old)}", err=True)
+        terminal.print_text(f"warning: halt: {old_processes.after_halt(outcome.too_old)}", err=True)
     if doubts := known_names.describe_doubts(scope, outcome.names, members):
-        console.print_text(*doubts, err=True)
+        terminal.print_text(*doubts, err=True)
     if output != "json" and undo is not None:
         _print_effect(order, outcome, stopped, has_doubt=bool(doubts))
-        console.print_text("To end the halt:", f"  {undo}", err=True)
+        terminal.print_text("To end the halt:", f"  {undo}", err=True)
     reach.check("halt", "whose sidecars go on serving")
 
 
@@ -205,13 +205,13 @@ def _print_effect(
     scope, members = order.body.scope, outcome.members
     if stopped:
         count = reports.count_instances(len(stopped), len(members))
-        console.print_text(f"The halt stops {count}: {list_names(stopped)}", err=True)
+        terminal.print_text(f"The halt stops {count}: {list_names(stopped)}", err=True)
     elif members and (scope.kind in ("model", "tool", "tenant") or not has_doubt):
         names = list_names([member.name for member in members])
-        console.print_text(f"The halt applies to such requests on: {names}", err=True)
+        terminal.print_text(f"The halt applies to such requests on: {names}", err=True)
     if scope.kind == "route" and outcome.names and scope.value in outcome.names.routes:
         paths = list_names(outcome.names.routes[scope.value])
-        console.print_text(f"Route {scope.value} has these paths: {paths}", err=True)
+        terminal.print_text(f"Route {scope.value} has these paths: {paths}", err=True)
 
 
 def _check_accepted(order: Order, outcome: _Outcome) -> None:
@@ -219,14 +219,14 @@ def _check_accepted(order: Order, outcome: _Outcome) -> None:
     trust = outcome.trust
     has_quorum = list(outcome.results.values()).count(peer_failures.OK) >= trust.body.quorum.r
     if outcome.other_epoch is not None and not has_quorum:
-        console.print_text(
+        terminal.print_text(
             f"warning: halt: sidecars may ignore it: {outcome.other_epoch}", err=True
         )
     elif outcome.other_epoch is not None:
         raise CliError(
             f"halt: {outcome.other_epoch}; sidecars of that deployment ignore this halt: to stop "
             "them, use their trust document and one of its halt keys",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )
     try:
         halt.open_order(order.raw, trust, clock.now().wall)
@@ -236,10 +236,10 @@ def _check_accepted(order: Order, outcome: _Outcome) -> None:
                 f"halt: it was published, but trust version {trust.version} does not accept it "
                 f"({error}), and too few peers answer to find a newer version; sign it with "
                 f"another key as well, and {advise(outcome.results)}",
-                console.BAD_DATA,
+                terminal.BAD_DATA,
             ) from None
         raise CliError(
             f"halt: sidecars ignore it: trust version {trust.version} is in force: {error}; sign "
             "it again with a key that still has its role",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         ) from None

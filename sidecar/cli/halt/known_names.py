@@ -22,9 +22,9 @@ from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
 from sidecar.core.rules.routes import RouteTableBody
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 OTHER_SERVICES = "services without an entry"
 

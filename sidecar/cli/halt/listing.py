@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.audit.read import journal_set, verifier
 from sidecar.audit_report.governance import Governance
 from sidecar.audit_report.period import Period
@@ -25,8 +25,6 @@ from sidecar.cli.options.governance_options import GOVERNANCE, GovernanceOptions
 from sidecar.cli.options.journal_options import progress_reporter, read_stored_key
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, find_trust_file, peer_options
 from sidecar.cli.options.period_options import period_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.unreached_regions import REPAIR
 from sidecar.core.log.record import Record
@@ -34,9 +32,11 @@ from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 EXAMPLE = """\b
 Example:
@@ -92,17 +92,17 @@ def halts(
     has_records = bool(logs or governance_folders)
     stops = [stop for stop in section.stops if has_records or stop.halt is not None]
     if output == "json":
-        console.print_json([stop_output.as_json(stop, has_logs=bool(logs)) for stop in stops])
+        terminal.print_json([stop_output.as_json(stop, has_logs=bool(logs)) for stop in stops])
     else:
         stop_output.print_stops(stops, has_logs=bool(logs))
     for limit in section.limits:
-        console.print_text(f"note: {limit}", err=True)
+        terminal.print_text(f"note: {limit}", err=True)
     if faults := [*faults, *section.faults]:
         for fault in faults[:-1]:
-            console.print_text(f"error: halts: {fault}", err=True)
-        raise CliError(f"halts: {faults[-1]}", console.VERIFICATION_FAILED)
+            terminal.print_text(f"error: halts: {fault}", err=True)
+        raise CliError(f"halts: {faults[-1]}", terminal.VERIFICATION_FAILED)
     if region_problem is not None:
-        raise CliError(f"halts: {region_problem}", console.INCOMPLETE)
+        raise CliError(f"halts: {region_problem}", terminal.INCOMPLETE)
 
 
 def _coverage_from_peers(target: PeerTarget, found: PeerOrders) -> Coverage:
@@ -131,16 +131,16 @@ def _add_from_peers(catalog: Catalog, target: PeerTarget, found: PeerOrders) -> 
     answered, need = found.answered, found.trust.body.quorum.r
     if not answered:
         why = explain_failures(found.results)
-        raise CliError(f"halts: no peer answered {why}", console.UNAVAILABLE)
+        raise CliError(f"halts: no peer answered {why}", terminal.UNAVAILABLE)
     if answered < need:
-        console.print_text(
+        terminal.print_text(
             f"warning: halts: {answered} of {need} needed peers answered; halts may be missing "
             f"{explain_failures(found.results)}",
             err=True,
         )
     doubtful = {order.body.clears or order.body.halt_id for order in found.outdated.orders}
     for halt_id in sorted(doubtful & {order.body.halt_id for order in found.orders.active}):
-        console.print_text(
+        terminal.print_text(
             f"warning: halts: trust version {found.trust.version} does not accept the key of halt "
             f"{halt_id} or of its clear, so sidecars may disagree about this halt; end it with: "
             f"{delivery.clear_command(found.trust, halt_id)}",
@@ -160,14 +160,14 @@ def _add_from_peers(catalog: Catalog, target: PeerTarget, found: PeerOrders) -> 
 
 
 def _print_compaction(orders: OrderSet, trust: Trust, *, is_void: bool) -> None:
-    console.print_text(
+    terminal.print_text(
         f"note: a compaction has replaced earlier drills and {len(orders.compaction.halts)} ended "
         "halts on the peers; to list them, use --governance",
         err=True,
     )
     if is_void:
         keys = ("resume", trust.role_keys(Role.RESUME).threshold)
-        console.print_text(
+        terminal.print_text(
             f"warning: halts: trust version {trust.version} does not accept the keys of this "
             "compaction, so new sidecars deny all requests (EG907); sign it again with: "
             f"{format_command('clear', '--compact', keys=keys)}",
@@ -219,6 +219,6 @@ def _read_logs(folders: Sequence[Path], collector: StopCollector) -> list[str]:
                 f"{report.fault.why}; see: epochgate audit verify"
             )
         elif not report.verified:
-            console.print_text(f"note: {log}: no signed checkpoint covers the records", err=True)
-    console.show_progress("")
+            terminal.print_text(f"note: {log}: no signed checkpoint covers the records", err=True)
+    terminal.show_progress("")
     return faults

@@ -9,15 +9,15 @@ import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
 
-from sidecar import clock
 from sidecar.cli.epoch import versions
 from sidecar.cli.fleet_status import reports
 from sidecar.core import readable
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError
+from sidecar.runtime.sync.redis_client import Peer
 
 FIRST_S = 1.0  # for the first answer
 OTHERS_S = 0.2  # for the other peers, after the first answer

@@ -21,7 +21,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer, peer_objects, regions
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
@@ -29,8 +30,6 @@ from sidecar.cli import evidence as stored_evidence
 from sidecar.cli.fleet_status import reports
 from sidecar.cli.halt import delivery
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
 from sidecar.cli.status import fetch_state
 from sidecar.core.follower import equivocation
@@ -39,11 +38,12 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import Reason
-from sidecar.fleet_view.names import list_names
-from sidecar.signer import Signer
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 CLEARS_MAX = 64  # orders are never deleted, and each sidecar reads all of them
 WAIT_MS = 5_000
@@ -73,13 +73,13 @@ def clear_quarantine(
         raise CliError(
             f"clear: to tell evidence from halts, all halts must be known, but {found.answered} of "
             f"{need} needed peers answered {explain_failures(found.results)}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     if unread := regions.describe_unread(found.results, found.trust.body.quorum):
         raise CliError(
             f"clear: to tell evidence from halts, all halts must be known, but {unread}; or give "
             "only the peers of the regions that answer",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     causes = find_causes(found, members, _ask_sidecars(sidecars))
     if request.clears and request.clears not in _halt_ids(found):
@@ -92,7 +92,7 @@ def clear_quarantine(
             problem = f"{request.clears} is a halt; end it without --quarantine and --sidecar"
         elif not names:
             problem = "no sidecar is quarantined; if requests are denied, see: epochgate status"
-        raise CliError(f"clear: {problem}", console.BAD_DATA)
+        raise CliError(f"clear: {problem}", terminal.BAD_DATA)
     publish_clears(
         target, found, {one: causes[one] for one in chosen}, request, keys, output=output
     )
@@ -140,13 +140,13 @@ def choose(causes: Mapping[str, str], named: str | None) -> list[str]:
     repeat = (*FLEET_OPTIONS, "--sidecar", "--key", "--reason", "--by")
     for cause, evidence in list(examples.items())[:CLEARS_MAX]:
         command = format_command("clear", evidence, repeat=repeat)
-        console.print_text(
+        terminal.print_text(
             f"Quarantine for {_describe(evidence, cause)}:", f"  {command}", err=True
         )
     raise CliError(
         f"clear: the quarantine has {len(examples)} causes; examine each with `epochgate "
         "evidence`, and end it with its command above",
-        console.USAGE,
+        terminal.USAGE,
     )
 
 
@@ -169,7 +169,7 @@ def publish_clears(
             f"clear: {len(causes)} pieces of evidence are more than {CLEARS_MAX}, and each clear "
             "stays on the peers for ever; check who writes reports, or replace the quarantined "
             "pods by ones with new state folders",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )
     trust, now = found.trust, clock.now().wall
     try:
@@ -180,10 +180,10 @@ def publish_clears(
             for evidence in causes
         ]
     except CeremonyError as error:
-        raise CliError(f"clear: {error}", console.BAD_DATA) from None
+        raise CliError(f"clear: {error}", terminal.BAD_DATA) from None
     if output != "json":
         for evidence, cause in causes.items():
-            console.print_text(f"Clearing {evidence}: {_describe(evidence, cause)}", err=True)
+            terminal.print_text(f"Clearing {evidence}: {_describe(evidence, cause)}", err=True)
     repaired, results = target.run(lambda peers: _deliver(peers, found, orders))
     reach = delivery.find_reach(trust, results, repaired)
     fields: dict[str, object] = {"pieces of evidence": len(orders)}
@@ -201,10 +201,10 @@ def publish_clears(
             f"`epochgate clear --quarantine`; for sidecars of release 0.1, {_ASK_SIDECARS}"
         )
         if request.clears is None:
-            raise CliError(problem, console.FAILURE)
-        console.print_text(f"warning: {problem}", err=True)  # the named evidence is cleared
+            raise CliError(problem, terminal.FAILURE)
+        terminal.print_text(f"warning: {problem}", err=True)  # the named evidence is cleared
     elif output != "json":
-        console.print_text("No reporting sidecar is quarantined.", err=True)
+        terminal.print_text("No reporting sidecar is quarantined.", err=True)
 
 
 async def read_fleet(peers: Sequence[Peer], trust: Trust) -> tuple[PeerOrders, list[Member]]:
@@ -246,7 +246,7 @@ def _ask_sidecar(place: str) -> list[tuple[str, str]]:
         latches = stored_evidence.load_marks(Path(place)).latches
         return [(latch.evidence, equivocation.cause_of(latch)) for latch in latches]
     except CliError as error:  # one pod that has gone must not keep the others closed
-        console.print_text(f"warning: --sidecar: {error}", err=True)
+        terminal.print_text(f"warning: --sidecar: {error}", err=True)
         return []
 
 

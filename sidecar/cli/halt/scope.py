@@ -7,10 +7,10 @@ is signed. `known_names.py` compares a possible name with those that the fleet u
 import re
 from typing import get_args
 
+from sidecar import terminal
 from sidecar.authority.signing.object_signer import ScopeKind
-from sidecar.cli.manifests.manifest import NAME_RULE
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
+from sidecar.policy.manifests.manifest import NAME_RULE
+from sidecar.terminal import CliError
 
 KINDS: tuple[ScopeKind, ...] = get_args(ScopeKind)
 KINDS_WITHOUT_NAME = ("global", "drill")  # kinds that name no part
@@ -54,11 +54,11 @@ def parse_scope(text: str) -> tuple[ScopeKind, str]:
         or (kind not in KINDS_WITHOUT_NAME and not value)
     ):
         valid = ", ".join(kind if kind in KINDS_WITHOUT_NAME else f"{kind}:NAME" for kind in KINDS)
-        raise CliError(f"--scope {text}: must be one of {valid}", console.USAGE)
+        raise CliError(f"--scope {text}: must be one of {valid}", terminal.USAGE)
     if kind in _VALUE_RULES:
         pattern, rule = _VALUE_RULES[kind]
         if not pattern.fullmatch(value):
-            raise CliError(f"--scope {text}: the name must be {rule}", console.USAGE)
+            raise CliError(f"--scope {text}: the name must be {rule}", terminal.USAGE)
     return kind, value
 
 

@@ -4,21 +4,21 @@ from collections.abc import Sequence
 
 import msgspec
 
+from sidecar import terminal
 from sidecar.audit_report.stops.stop import Counts, Effect, Moment, Order, Stop
 from sidecar.cli.options.journal_options import format_time
-from sidecar.cli.output import console
 
 _EFFECT_HEADERS = ("log", "obeyed", "delay", "resumed", "refused", "cut", "passed before")
 
 
 def print_stops(stops: Sequence[Stop], *, has_logs: bool) -> None:
     """Print stops for people. Drills get details only if logs were read."""
-    console.table(["id", "scope", "state", "when", "reason"], map(_row, stops))
+    terminal.table(["id", "scope", "state", "when", "reason"], map(_row, stops))
     for stop in stops:
         if stop.kind == "drill" and not has_logs:
             continue
         scope = f" of {stop.scope}" if stop.scope not in ("", "global", "drill") else ""
-        console.print_text("", f"{stop.kind} {stop.id}{scope}")
+        terminal.print_text("", f"{stop.kind} {stop.id}{scope}")
         if stop.halt is not None:
             _print_order("ordered", stop.halt)
         for clear in stop.clears:
@@ -56,27 +56,27 @@ def _print_order(title: str, order: Order) -> None:
         ("  says it is", order.says_it_is),
         ("  reason", order.reason),
     ):
-        console.print_text(f"  {name + ':':14}{value}")
+        terminal.print_text(f"  {name + ':':14}{value}")
     if order.is_void:
-        console.print_text("    This clear no longer counts, because its keys were revoked.")
+        terminal.print_text("    This clear no longer counts, because its keys were revoked.")
 
 
 def _print_effects(stop: Stop) -> None:
     if not stop.effects:
-        console.print_text("  None of these logs belongs to a sidecar that it concerned.")
+        terminal.print_text("  None of these logs belongs to a sidecar that it concerned.")
         return
-    console.print_text()
+    terminal.print_text()
     rows = [_effect_row(effect) for effect in stop.effects]
     if stop.kind == "drill":
-        console.table(["log", "received", "delay"], (row[:3] for row in rows))
+        terminal.table(["log", "received", "delay"], (row[:3] for row in rows))
     else:
         total = [["all", "", "", "", *_counts(stop.counts)]] if len(rows) > 1 else []
-        console.table(_EFFECT_HEADERS, [*rows, *total])
+        terminal.table(_EFFECT_HEADERS, [*rows, *total])
     if stop.effects_left_out:
-        console.print_text(f"{stop.effects_left_out} more logs are counted, but not listed.")
+        terminal.print_text(f"{stop.effects_left_out} more logs are counted, but not listed.")
     for effect in stop.effects:
         if effect.note:
-            console.print_text(f"{_name(effect)}: {effect.note}")
+            terminal.print_text(f"{_name(effect)}: {effect.note}")
 
 
 def _effect_row(effect: Effect) -> list[object]:

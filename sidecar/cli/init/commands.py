@@ -11,19 +11,21 @@ from typing import TypeVar
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.cluster.release import NAMESPACE
 from sidecar.cli.init import compose, folder, helm, kubernetes, local, models, systemd
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import IMAGE
-from sidecar.cli.local_fleet import processes
+from sidecar.cli.options import option_values
 from sidecar.cli.options.common_options import FOLDER
-from sidecar.cli.output import console, questions
-from sidecar.cli.output.console import USAGE, CliError
-from sidecar.cli.scaffold import option_values, specs
-from sidecar.cli.scaffold.policies import READY_MADE
-from sidecar.config import units
-from sidecar.config.field import WHEN_FULL
-from sidecar.config.traffic import Address
+from sidecar.cli.output import questions
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.scaffold import specs
+from sidecar.deployment.scaffold.policies import READY_MADE
+from sidecar.runtime.config import units
+from sidecar.runtime.config.field import WHEN_FULL
+from sidecar.runtime.config.traffic import Address
+from sidecar.terminal import USAGE, CliError
 
 T = TypeVar("T")
 
@@ -201,7 +203,7 @@ def _check_plan(plan: Plan, platform: str) -> None:
             rule = "is the value of a label, so it must end with a letter or digit"
             raise CliError(f"--service: in Kubernetes, the name {name!r} {rule}", USAGE)
     if len(plan.peer_urls) < _PEERS_ADVISED:
-        console.print_text(
+        terminal.print_text(
             "warning: with fewer than three peers, the failure of one stops all traffic", err=True
         )
 
@@ -218,9 +220,9 @@ def _avoid_taken_ports(plan: Plan, *, may_move: bool) -> Plan:
     for offset in range(100, 1000, 100) if may_move else ():
         moved = replace(plan, listen=Address(specs.HOST, plan.listen.port + offset))
         if not taken(moved) and plan.upstream.port not in moved.ports:
-            console.print_text(f"note: {problem}, so this gate uses {moved.listen}", err=True)
+            terminal.print_text(f"note: {problem}, so this gate uses {moved.listen}", err=True)
             return moved
-    console.print_text(f"warning: {problem}; free it before you start the deployment", err=True)
+    terminal.print_text(f"warning: {problem}; free it before you start the deployment", err=True)
     return plan
 
 
@@ -235,7 +237,7 @@ def _write_completely(plan: Plan, platform: Platform) -> None:
 
 def _print_result(plan: Plan, platform: Platform) -> None:
     commands = [f"cd {shlex.quote(str(plan.folder))}", *folder.next_commands(plan, platform)]
-    console.print_text(
+    terminal.print_text(
         f"Created the domain {plan.domain} in {plan.folder}:", "",
         *(f"  {line}" for line in folder.describe_files(plan, platform)),
         *([] if plan.models is None else ["", f"Models: {plan.models.describe()}"]),

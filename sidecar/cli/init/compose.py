@@ -9,9 +9,9 @@ from typing import Any
 
 from sidecar.cli.init.plan import Plan, Platform, Role
 from sidecar.cli.init.programs import PEER_IMAGE, build_image, image_requirements
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import accounts, keys
-from sidecar.cli.scaffold.specs import HOST
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, keys
+from sidecar.deployment.scaffold.specs import HOST
 
 _ROOT = "/etc/epochgate"
 _COMMENT = """\

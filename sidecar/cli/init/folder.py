@@ -4,13 +4,13 @@ import shlex
 
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.folder import Settings
-from sidecar.cli.http_client import local_url
 from sidecar.cli.init import models
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import redis_program, redis_requirements
-from sidecar.cli.scaffold import accounts, keys, policies
-from sidecar.cli.scaffold.policies import CASES_FILE, POLICY_FILE, READY_MADE, ROUTES_FILE
-from sidecar.config import units
+from sidecar.deployment.http_client import local_url
+from sidecar.deployment.scaffold import accounts, keys, policies
+from sidecar.deployment.scaffold.policies import CASES_FILE, POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.runtime.config import units
 
 _IGNORED = (keys.FOLDER, accounts.FOLDER, "state", "logs")
 

@@ -5,8 +5,8 @@ from typing import Any
 from sidecar.cli.cluster import release
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import IMAGE, build_image, image_requirements
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import accounts, specs
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, specs
 
 _TRIAL_PEERS = [f"redis://epochgate-peer-{number}.{release.NAMESPACE}.svc:6379" for number in "123"]
 _VALUES_COMMENT = """\

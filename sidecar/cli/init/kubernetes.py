@@ -5,11 +5,11 @@ from typing import Any
 
 import yaml
 
-from sidecar.cli import bundled_files
 from sidecar.cli.init.plan import Plan, Platform, Role
 from sidecar.cli.init.programs import IMAGE, build_image, image_requirements
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import accounts, keys, specs
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, keys, specs
+from sidecar.runtime.host import bundled_files
 
 _PEER_URLS = [f"redis://epochgate-peer-{number}:6379" for number in (1, 2, 3)]
 _PEER_FILES = ("redis.conf", "users.acl", "render.sh")

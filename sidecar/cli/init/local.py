@@ -4,8 +4,8 @@ import shlex
 
 from sidecar.cli.init.plan import Plan, Platform
 from sidecar.cli.init.programs import redis_program, redis_requirements
-from sidecar.cli.scaffold import accounts
-from sidecar.cli.scaffold.specs import HOST
+from sidecar.deployment.scaffold import accounts
+from sidecar.deployment.scaffold.specs import HOST
 
 
 def platform(plan: Plan) -> Platform:

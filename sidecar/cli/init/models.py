@@ -2,13 +2,13 @@
 
 from dataclasses import replace
 
-from sidecar.cli import bundled_files
 from sidecar.cli.init.plan import Plan
-from sidecar.cli.manifests import loader
-from sidecar.cli.scaffold.models import route_text, servers
-from sidecar.cli.scaffold.models.inquiry import NoAnswerError
-from sidecar.cli.scaffold.models.model_list import ModelList
-from sidecar.cli.scaffold.policies import ROUTES_FILE
+from sidecar.deployment.scaffold.models import route_text, servers
+from sidecar.deployment.scaffold.models.inquiry import NoAnswerError
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.policies import ROUTES_FILE
+from sidecar.policy.manifests import loader
+from sidecar.runtime.host import bundled_files
 
 READ_MS = 2_000
 _NOT_ASKED = ModelList(remark="only a single service on this machine is asked, if --port names it")

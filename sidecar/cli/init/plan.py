@@ -4,13 +4,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import accounts, keys, specs
-from sidecar.cli.scaffold.models.model_list import ModelList
-from sidecar.cli.scaffold.specs import HOST, INBOUND
-from sidecar.config.field import WHEN_FULL
-from sidecar.config.roles.console import DEFAULT_ADDRESS
-from sidecar.config.traffic import Address
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, keys, specs
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.specs import HOST, INBOUND
+from sidecar.runtime.config.field import WHEN_FULL
+from sidecar.runtime.config.roles.console import DEFAULT_ADDRESS
+from sidecar.runtime.config.traffic import Address
 
 PEER_PORTS = (17021, 17022, 17023)
 

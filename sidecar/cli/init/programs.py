@@ -9,8 +9,8 @@ from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
 from sidecar import __version__
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.local_fleet import processes
+from sidecar.terminal import CliError
 
 IMAGE = f"epochgate:{__version__}"
 PEER_IMAGE = "valkey/valkey:8.1"

@@ -5,9 +5,9 @@ import sys
 
 from sidecar.cli.init.plan import Plan, Platform, Role
 from sidecar.cli.init.programs import redis_program, redis_requirements
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import accounts, keys
-from sidecar.cli.scaffold.specs import HOST
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, keys
+from sidecar.deployment.scaffold.specs import HOST
 
 _UNIT = """\
 [Unit]

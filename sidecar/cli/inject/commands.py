@@ -5,15 +5,15 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.cli import kubectl
 from sidecar.cli.inject import documents, template_source
 from sidecar.cli.inject.namespaces import NamespaceModes
 from sidecar.cli.inject.template_source import Installation
 from sidecar.cli.options.common_options import Word
-from sidecar.cli.output import console
-from sidecar.injector import injection, names, workloads
-from sidecar.injector.injection import PodRefusedError
-from sidecar.injector.template import MODES, Mode, Object
+from sidecar.kubernetes.injector import injection, names, workloads
+from sidecar.kubernetes.injector.injection import PodRefusedError
+from sidecar.kubernetes.injector.template import MODES, Mode, Object
 
 EXAMPLE = """\b
 Example:
@@ -74,13 +74,13 @@ def inject(
     run = _Run(installation, namespace, lambda name: mode or modes.mode(name))
     output = documents.join([(document, run.gated_text(document)) for document in manifests])
     for problem in run.problems:
-        console.print_text(f"error: {problem}", err=True)
+        terminal.print_text(f"error: {problem}", err=True)
     if run.problems:
-        return console.BAD_DATA
+        return terminal.BAD_DATA
     if not run.pod_count:
-        console.print_text("note: the input describes no pod to gate; nothing changed", err=True)
-    console.print_document(output)
-    return console.OK
+        terminal.print_text("note: the input describes no pod to gate; nothing changed", err=True)
+    terminal.print_document(output)
+    return terminal.OK
 
 
 class _Run:
@@ -108,7 +108,7 @@ class _Run:
         pods = list(workloads.pods(workload))
         if pods and namespace and namespace == self._installation.namespace:
             skipped = f"{workloads.title(workload)} gets no gate"
-            console.print_text(f"note: {skipped}: {namespace} is Epochgate's namespace", err=True)
+            terminal.print_text(f"note: {skipped}: {namespace} is Epochgate's namespace", err=True)
             return False
         has_changed = False
         for pod in pods:

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.injector import manifest_yaml
+from sidecar import terminal
+from sidecar.kubernetes.injector import manifest_yaml
+from sidecar.runtime.host import bounded_read, saved_text
+from sidecar.terminal import CliError
 
 STANDARD_INPUT = Path("-")
 
@@ -67,9 +67,9 @@ def parse(raw: bytes, source: str) -> list[Document]:
         text = saved_text.decode(raw)
         return _json_documents(text, source) or _yaml_documents(text, source)
     except UnicodeDecodeError:
-        raise CliError(f"{source}: is not text; save it as UTF-8", console.BAD_DATA) from None
+        raise CliError(f"{source}: is not text; save it as UTF-8", terminal.BAD_DATA) from None
     except ValueError as error:
-        raise CliError(f"{source}: {error}", console.BAD_DATA) from None
+        raise CliError(f"{source}: {error}", terminal.BAD_DATA) from None
 
 
 def _json_documents(text: str, source: str) -> list[Document]:

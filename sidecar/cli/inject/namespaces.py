@@ -2,12 +2,12 @@
 
 from collections.abc import Iterable
 
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.injector import workloads
-from sidecar.injector.injection import choose_mode
-from sidecar.injector.template import Mode, Object
+from sidecar.kubernetes.injector import workloads
+from sidecar.kubernetes.injector.injection import choose_mode
+from sidecar.kubernetes.injector.template import Mode, Object
+from sidecar.terminal import CliError
 
 
 class NamespaceModes:
@@ -51,7 +51,7 @@ class NamespaceModes:
         written = self._written.get(namespace)
         if stored is None and written is None:
             name = f"the namespace {namespace}" if namespace else "the namespace"
-            console.print_text(
+            terminal.print_text(
                 f"note: the labels of {name} are not known, so its pods get the mode redirect; if "
                 "it enforces the standard baseline or restricted, add --mode port",
                 err=True,

@@ -3,12 +3,12 @@
 from dataclasses import dataclass
 from pathlib import Path
 
+from sidecar import terminal
 from sidecar.cli import kubectl
 from sidecar.cli.inject import documents
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.injector import names, template, workloads
-from sidecar.injector.template import Object, Template
+from sidecar.kubernetes.injector import names, template, workloads
+from sidecar.kubernetes.injector.template import Object, Template
+from sidecar.terminal import CliError
 
 _RENDER = "helm template epochgate CHART --values VALUES > epochgate.yaml"
 
@@ -37,7 +37,7 @@ def from_cluster(namespace: str) -> Installation:
         raise CliError(
             f"{place}: does not exist; install the Helm chart, or name its namespace with "
             f"--system-namespace; {advice}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     return _installation(found, place)
 
@@ -55,7 +55,7 @@ def from_file(path: Path) -> Installation:
                 return _installation(found, document.place)
     raise CliError(
         f"{path}: contains no ConfigMap {names.TEMPLATE_CONFIG_MAP}; create it with: {_RENDER}",
-        console.BAD_DATA,
+        terminal.BAD_DATA,
     )
 
 
@@ -65,5 +65,5 @@ def _installation(config_map: Object, place: str) -> Installation:
     try:
         loaded = template.load(text if isinstance(text, str) else "")
     except ValueError as error:
-        raise CliError(f"{place}: {names.TEMPLATE_KEY}: {error}", console.BAD_DATA) from None
+        raise CliError(f"{place}: {names.TEMPLATE_KEY}: {error}", terminal.BAD_DATA) from None
     return Installation(loaded, workloads.metadata(config_map, "namespace"))

@@ -11,15 +11,15 @@ from typing import Any
 
 import click
 
-from sidecar import pod_network
-from sidecar.cli.intercept import nftables, pod_rules
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
-from sidecar.cli.output import console
-from sidecar.cli.output.console import FAILURE, PERMISSION, UNAVAILABLE, CliError, print_json, table
-from sidecar.config.field import LOOPBACK
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import Address, SidecarConfig
+from sidecar.kubernetes.intercept import nftables, pod_rules
+from sidecar.runtime.config.field import LOOPBACK
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import Address, SidecarConfig
+from sidecar.runtime.host import pod_network
+from sidecar.terminal import FAILURE, PERMISSION, UNAVAILABLE, CliError, print_json, table
 
 TIMEOUT_S = 30
 _PLACES = "/usr/sbin:/sbin:/usr/bin:/bin"  # the PATH of a user often lacks sbin
@@ -71,7 +71,7 @@ def intercept() -> None:
 @_LOOPBACK
 def print_(config: Path, loopback: str | None) -> None:
     """Print the rules as input for `nft -f -`, without installing them."""
-    console.print_document(nftables.format_script(_wanted_rules(config, loopback)))
+    terminal.print_document(nftables.format_script(_wanted_rules(config, loopback)))
 
 
 @intercept.command(epilog="\b\nExample:\n  sudo epochgate intercept install --config sidecar.yaml")
@@ -102,7 +102,7 @@ def install(config: Path, loopback: str | None) -> None:
         if redirected
         else "refused from outside (listen.transparent is off)"
     )
-    console.print_text(f"ok: {ports.removeprefix('elements = ')}: {how}")
+    terminal.print_text(f"ok: {ports.removeprefix('elements = ')}: {how}")
 
 
 @intercept.command(epilog="\b\nExample:\n  sudo epochgate intercept check --config sidecar.yaml")
@@ -140,7 +140,7 @@ def show(output: str) -> None:
     elif lines:
         table(names, rows)
     else:
-        console.print_text("nothing is installed")
+        terminal.print_text("nothing is installed")
 
 
 @intercept.command(epilog="\b\nExample:\n  sudo epochgate intercept remove")
@@ -148,9 +148,9 @@ def remove() -> None:
     """Remove the installed rules. Clients can then connect to the service directly."""
     if _is_installed():
         _run_nft("delete", "table", *nftables.TABLE.split())
-        console.print_text("ok: removed")
+        terminal.print_text("ok: removed")
     else:
-        console.print_text("ok: nothing was installed")
+        terminal.print_text("ok: nothing was installed")
 
 
 def _wanted_rules(path: Path, loopback: str | None) -> tuple[nftables.Line, ...]:

@@ -8,8 +8,8 @@ from typing import TypeVar
 
 import click
 
-from sidecar import file_kind
-from sidecar.config.as_written import spellings
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.host import file_kind
 
 F = TypeVar("F", bound=Callable[..., object])
 

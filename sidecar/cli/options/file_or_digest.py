@@ -11,13 +11,13 @@ from pathlib import Path
 import click
 
 from sidecar.authority.signing import peer_objects
-from sidecar.cli.manifests import loader
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.profile import BASELINE
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.policy.manifests import loader
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 PREFIX = "sha256:"
 METAVAR = "FILE|sha256:DIGEST"

@@ -13,7 +13,7 @@ from sidecar.audit_report.period import Period
 from sidecar.cli.options.common_options import EXISTING_FOLDER, FILE
 from sidecar.cli.options.journal_options import progress_reporter
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output.console import BAD_DATA, USAGE, CliError
+from sidecar.terminal import BAD_DATA, USAGE, CliError
 
 
 @dataclass(frozen=True, slots=True)

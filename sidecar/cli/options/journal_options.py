@@ -8,13 +8,13 @@ from pathlib import Path
 
 import click
 
-from sidecar import bounded_read, escape, file_kind, saved_text
+from sidecar import terminal
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE
-from sidecar.cli.output import console, state_changes
-from sidecar.cli.output.console import BAD_DATA, UNVERIFIABLE, CliError
+from sidecar.cli.output import state_changes
 from sidecar.cli.output.state_changes import quote
+from sidecar.core import escape
 from sidecar.core.log import note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import (
@@ -31,7 +31,9 @@ from sidecar.core.log.record import (
 )
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.enforcement import LET_THROUGH
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import bounded_read, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import BAD_DATA, UNVERIFIABLE, CliError
 
 MB = 1_000_000
 _TRAFFIC = re.compile(r"bytes_from_(?:client|service)=[0-9]{1,20}")  # in the outcome of a WebSocket
@@ -103,7 +105,7 @@ def progress_reporter() -> Callable[[int, int], None] | None:
     """Return a function that shows how much was read, or None if standard error is no terminal."""
     if not sys.stderr.isatty():
         return None
-    return lambda records, size: console.show_progress(f"{records:,} records, {size / MB:,.0f} MB")
+    return lambda records, size: terminal.show_progress(f"{records:,} records, {size / MB:,.0f} MB")
 
 
 def format_record(entry: Record) -> str:

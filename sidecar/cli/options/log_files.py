@@ -11,8 +11,8 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import IO, Any, cast
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.output.console import BAD_DATA, CliError
+from sidecar.runtime.host import bounded_read, saved_text
+from sidecar.terminal import BAD_DATA, CliError
 
 STANDARD_INPUT = Path("-")
 LINE_MAX_BYTES = 4 * bounded_read.MIB  # in a pipe, a device or a compressed file

@@ -11,12 +11,12 @@ import click
 import msgspec
 from click.shell_completion import CompletionItem
 
-from sidecar.cli.scaffold.policies import READY_MADE
-from sidecar.cli.scaffold.specs import HOST
-from sidecar.config import units
-from sidecar.config.keys import PEERS_MAX
-from sidecar.config.traffic import Address
 from sidecar.core.canonical import Name
+from sidecar.deployment.scaffold.policies import READY_MADE
+from sidecar.deployment.scaffold.specs import HOST
+from sidecar.runtime.config import units
+from sidecar.runtime.config.keys import PEERS_MAX
+from sidecar.runtime.config.traffic import Address
 
 
 def name(text: str) -> str:

@@ -13,22 +13,22 @@ from typing import TYPE_CHECKING, TypeVar
 
 import click
 
-from sidecar import clock, saved_text, signer
+from sidecar import terminal
 from sidecar.cli.options import port_forward
 from sidecar.cli.options.common_options import FILE
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.config import read, units
-from sidecar.config.sections import PeerAddress
 from sidecar.core.objects import trust as trust_object
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.file_kind import FileKind, mismatch
-from sidecar.signer import Signer
-from sidecar.sync.peer_failures import OK, TooFewPeersError
+from sidecar.runtime.config import read, units
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host import clock, saved_text, signer
+from sidecar.runtime.host.file_kind import FileKind, mismatch
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_failures import OK, TooFewPeersError
+from sidecar.terminal import CliError
 
 if TYPE_CHECKING:
-    from sidecar.sync.redis_client import Peer
+    from sidecar.runtime.sync.redis_client import Peer
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., object])
@@ -52,7 +52,7 @@ class PeerTarget:
         # These are slow to import, and some commands with these options use no peer.
         import asyncio  # noqa: PLC0415
 
-        from sidecar.sync.redis_client import Peer  # noqa: PLC0415
+        from sidecar.runtime.sync.redis_client import Peer  # noqa: PLC0415
 
         addresses = port_forward.reach(self.addresses)
 
@@ -67,7 +67,7 @@ class PeerTarget:
         try:
             return asyncio.run(run_job())
         except TooFewPeersError as error:
-            raise CliError(f"cannot find the newest state: {error}", console.UNAVAILABLE) from None
+            raise CliError(f"cannot find the newest state: {error}", terminal.UNAVAILABLE) from None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +85,7 @@ class PeerOptions:
             CliError: an option is missing, or two options contradict each other.
         """
         if self.config is not None and self.peers:
-            raise CliError("--config and --peer both specify the peers; use one", console.USAGE)
+            raise CliError("--config and --peer both specify the peers; use one", terminal.USAGE)
         if self.config is not None:
             # If the files of one peer can't be read, a halt must still reach the other peers.
             config = read.read_authority(self.config, os.environ, files=False).config
@@ -94,10 +94,10 @@ class PeerOptions:
             raise CliError(
                 "no Redis peers specified; use --config authority.yaml or --peer URL, or run the "
                 "command in the folder of `epochgate up` or `epochgate init`",
-                console.USAGE,
+                terminal.USAGE,
             )
         if self.trust_file is None:
-            raise CliError("no trust document specified; use --trust trust.json", console.USAGE)
+            raise CliError("no trust document specified; use --trust trust.json", terminal.USAGE)
         addresses = tuple(_peer_address(url) for url in self.peers)
         return PeerTarget(load_trust(self.trust_file), addresses)
 
@@ -153,7 +153,7 @@ def load_trust(path: Path) -> Trust:
         return trust_object.parse(saved_text.read_signed(path), clock.now().wall)
     except ProtocolError as error:
         problem = mismatch(path, FileKind.TRUST) or f"{error}; get a fresh copy"
-        raise CliError(f"trust document: {path}: {problem}", console.VERIFICATION_FAILED) from None
+        raise CliError(f"trust document: {path}: {problem}", terminal.VERIFICATION_FAILED) from None
 
 
 def load_keys(names: Sequence[str]) -> list[Signer]:
@@ -177,12 +177,12 @@ def show_acks(
     """
     acks = sum(result == OK for result in results.values())
     if output == "json":
-        print_value = console.print_json_line if one_line else console.print_json
+        print_value = terminal.print_json_line if one_line else terminal.print_json
         print_value({**published, "acks": acks, "needed": needed, "peers": dict(results)})
         return acks
     for name, value in published.items():
-        console.print_text(f"{name}: {value}")
-    console.table(["peer", "result"], results.items())
+        terminal.print_text(f"{name}: {value}")
+    terminal.table(["peer", "result"], results.items())
     return acks
 
 
@@ -190,7 +190,7 @@ def _peer_address(url: str) -> PeerAddress:
     try:
         parsed = units.peer_url(url)
     except ValueError as error:
-        raise CliError(f"--peer: {error}", console.USAGE) from None  # the URL may hold a password
+        raise CliError(f"--peer: {error}", terminal.USAGE) from None  # the URL may hold a password
     return PeerAddress(
         id=f"{parsed.host}:{parsed.port}", host=parsed.host, port=parsed.port, db=parsed.db,
         username=parsed.username, tls=parsed.tls,

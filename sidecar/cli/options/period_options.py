@@ -7,10 +7,10 @@ from typing import Any, TypeVar
 
 import click
 
-from sidecar import clock
 from sidecar.audit_report.period import Period
 from sidecar.cli.options.common_options import DURATION
 from sidecar.cli.options.journal_options import format_time
+from sidecar.runtime.host import clock
 
 F = TypeVar("F", bound=Callable[..., object])
 

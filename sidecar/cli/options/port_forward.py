@@ -14,9 +14,9 @@ import threading
 from collections.abc import Sequence
 from dataclasses import replace
 
+from sidecar import terminal
 from sidecar.cli import kubectl
-from sidecar.cli.output import console
-from sidecar.config.sections import PeerAddress
+from sidecar.runtime.config.sections import PeerAddress
 
 START_S = 10.0
 LATE_S = 1.0  # for the others, once a majority is ready: one silent peer must not delay a halt
@@ -124,4 +124,4 @@ def _wait(forwards: Sequence[_Forward]) -> None:
 def _warn(text: str) -> None:
     if text not in _warned:
         _warned.add(text)
-        console.print_text(f"warning: {text}", err=True)
+        terminal.print_text(f"warning: {text}", err=True)

@@ -9,17 +9,17 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.audit_report.logs import remembered
 from sidecar.audit_report.logs.remembered import PEER_SUFFIX, Remembered, RememberedError
 from sidecar.authority.instances.all_checkpoints import PeerNotes, read_all
 from sidecar.cli.options.common_options import EXISTING_PATH, FILE
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, CliError
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers.fault import PeerError
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, CliError
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +105,7 @@ async def _read_peers(target: PeerTarget, peers: Sequence[Peer]) -> dict[str, by
     files: dict[str, bytes] = {}
     for peer, found in zip(peers, replies, strict=True):
         for problem in [results[peer.id]] if found is None else found.gaps:
-            console.print_text(f"warning: the peer {peer.id}: {problem}", err=True)
+            terminal.print_text(f"warning: the peer {peer.id}: {problem}", err=True)
         if found is not None:
             name = re.sub(r"[^A-Za-z0-9-]", "-", peer.id) + PEER_SUFFIX
             notes = b"".join(value + b"\n" for value in found.unverified_notes)

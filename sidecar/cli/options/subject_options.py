@@ -7,18 +7,18 @@ from typing import Any, TypeVar
 
 import click
 
-from sidecar import bounded_read, file_kind, saved_text
+from sidecar import terminal
 from sidecar.audit.subjects import digest, key_check
 from sidecar.audit.subjects.digest import KeyedDigest, Kind
 from sidecar.audit.subjects.key_check import KeyCheck, OtherKeyError
 from sidecar.audit_report.period import Period
 from sidecar.cli.options.common_options import EXISTING_FILE
 from sidecar.cli.options.journal_options import progress_reporter
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import bounded_read, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import BAD_DATA, CliError
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -108,7 +108,7 @@ def check_keys(
             BAD_DATA,
         ) from None
     finally:
-        console.show_progress("")
+        terminal.show_progress("")
 
 
 def _read_key(path: Path) -> bytes:

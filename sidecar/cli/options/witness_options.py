@@ -6,6 +6,7 @@ from urllib.parse import quote
 
 import click
 
+from sidecar import terminal
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_FOLDER
@@ -17,14 +18,13 @@ from sidecar.cli.options.journal_options import (
     read_log_keys,
 )
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, USAGE, CliError
 from sidecar.core.envelope import PublicKey, key_id
 from sidecar.core.log import cosignature, tlog_policy
 from sidecar.core.log.cosignature import Cosignature, WitnessKey, WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.terminal import BAD_DATA, USAGE, CliError
 
 MS_PER_S = 1000
 FILE_NAME_MAX = 200  # characters of the name of a log in the name of a file
@@ -133,7 +133,7 @@ def tlog_policy_command(
         problem = "several logs have the same key, which a tlog-policy does not permit"
         raise CliError(f"{folder}: {problem}; use --out FOLDER to get one file for each", USAGE)
     else:
-        console.print_document(tlog_policy.format_policy(logs, witnesses, listed.threshold))
+        terminal.print_document(tlog_policy.format_policy(logs, witnesses, listed.threshold))
 
 
 def _write_policies(
@@ -145,7 +145,7 @@ def _write_policies(
         name = quote(log.name.replace("/", "_"), safe="")[-FILE_NAME_MAX:]
         path = out / f"{name}-{log.id.hex()}.tlog-policy"
         path.write_bytes(tlog_policy.format_policy([log], witnesses, threshold).encode())
-        console.print_text(f"wrote {path}")
+        terminal.print_text(f"wrote {path}")
 
 
 def _witness_names(journals: Sequence[Path], witnesses: WitnessPolicy) -> dict[PublicKey, str]:

@@ -7,8 +7,8 @@ from typing import TypeVar
 
 import click
 
-from sidecar import escape
-from sidecar.cli.output.console import CliError
+from sidecar.core import escape
+from sidecar.terminal import CliError
 
 T = TypeVar("T")
 

@@ -7,12 +7,12 @@ from itertools import starmap
 
 import msgspec
 
+from sidecar import terminal
 from sidecar.authority.signing.trust_draft import Tally
-from sidecar.cli.output import console
-from sidecar.config import units
 from sidecar.core.envelope import PublicKey
 from sidecar.core.objects.signers import ID_DIGITS, name_keys, named_key
 from sidecar.core.objects.trust import Floors, Limits, Quorum, Role, RoleKeys, Trust, TrustBody
+from sidecar.runtime.config import units
 
 SHORT = ID_DIGITS  # also for digests
 
@@ -38,15 +38,15 @@ def print_trust(document: Trust) -> None:
         ("limits", _limits(body.limits)),
         ("floors", _floors(body.floors)),
     ):
-        console.print_text(f"{name + ':':9}{value}")
-    console.print_text()
-    console.table(["role", "threshold", "keys", "key ids", "not after"], _rows(document))
+        terminal.print_text(f"{name + ':':9}{value}")
+    terminal.print_text()
+    terminal.table(["role", "threshold", "keys", "key ids", "not after"], _rows(document))
     if any(key.holder for key in body.keys.values()):
-        console.print_text()
-        console.table(["role", "holder and key"], _holder_rows(document))
+        terminal.print_text()
+        terminal.table(["role", "holder and key"], _holder_rows(document))
     if body.revoked:
-        console.print_text()
-        console.table(
+        terminal.print_text()
+        terminal.table(
             ["revoked", "since", "reason"],
             [[item.keyid[:SHORT], format_time(item.at), item.reason] for item in body.revoked],
         )
@@ -54,12 +54,12 @@ def print_trust(document: Trust) -> None:
 
 def print_changes(before: TrustBody, after: TrustBody) -> None:
     """Print the changes between two documents."""
-    console.table(["change", "before", "after"], list_changes(before, after))
+    terminal.table(["change", "before", "after"], list_changes(before, after))
 
 
 def print_tallies(sides: Sequence[Tally], *documents: TrustBody) -> None:
     """Print who has signed a draft, under the old and the new document and with their names."""
-    console.table(
+    terminal.table(
         ["root keys of", "need", "signed", "missing", "signed by", "may still sign"],
         [
             [

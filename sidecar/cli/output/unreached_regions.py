@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from sidecar import terminal
 from sidecar.authority.signing import regions
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
 from sidecar.core.objects.trust import Quorum
-from sidecar.sync.peer_failures import OK, advise
+from sidecar.runtime.sync.peer_failures import OK, advise
+from sidecar.terminal import CliError
 
 REPAIR = ("peers", "repair")
 
@@ -61,7 +61,7 @@ class Reach:
             raise CliError(
                 f"{name}: {', '.join(self.unreached)} may form a region that was not reached, "
                 f"{effect}; {advise(self.results)}; then run: {self._command}",
-                console.INCOMPLETE,
+                terminal.INCOMPLETE,
             )
 
 

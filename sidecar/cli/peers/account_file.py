@@ -11,9 +11,9 @@ import stat
 from collections.abc import Iterable
 from pathlib import Path
 
-from sidecar import atomic_file, bounded_read, saved_text
-from sidecar.cli.output.console import BAD_DATA, CliError
-from sidecar.cli.scaffold import accounts
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.host import atomic_file, bounded_read, saved_text
+from sidecar.terminal import BAD_DATA, CliError
 
 _LIMIT = bounded_read.Limit("a file of accounts", 16 * bounded_read.MIB)
 _ACCOUNT = re.compile(r"\s*(?:user|ACL SETUSER)\s+(\S+)\s*(.*)", re.IGNORECASE)

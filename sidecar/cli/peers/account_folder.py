@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.output.console import CONFIGURATION, CliError
 from sidecar.cli.peers import server_limits
 from sidecar.cli.peers.account_file import AccountFile
-from sidecar.cli.scaffold import accounts
-from sidecar.cli.scaffold.accounts import OPERATOR, READER, VIEWER, WRITER
-from sidecar.config.sections import PeerAddress
+from sidecar.deployment.scaffold import accounts
+from sidecar.deployment.scaffold.accounts import OPERATOR, READER, VIEWER, WRITER
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host import bounded_read, saved_text
+from sidecar.terminal import CONFIGURATION, CliError
 
 # The first of these that exists holds the accounts. Earlier versions wrote the last two.
 _SERVER_FILES = (accounts.ACL_FILE, "peers/redis.conf", "peer.conf")

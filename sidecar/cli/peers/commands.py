@@ -8,25 +8,25 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CONFIGURATION, USAGE, CliError
 from sidecar.cli.peers import fleet_use, next_steps, peer_logins
 from sidecar.cli.peers.account_folder import Account, AccountFolder
 from sidecar.cli.peers.repair import repair
-from sidecar.cli.scaffold import accounts
-from sidecar.cli.scaffold.accounts import READER
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
-from sidecar.fleet_view.names import list_names
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import REPLY_BYTES, Peer
+from sidecar.deployment.scaffold import accounts
+from sidecar.deployment.scaffold.accounts import READER
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import REPLY_BYTES, Peer
+from sidecar.terminal import BAD_DATA, CONFIGURATION, USAGE, CliError
 
 EXAMPLES = """\b
 Examples:
@@ -121,7 +121,7 @@ def accounts_command(
     except CeremonyError as error:
         raise CliError(f"peers accounts: {error}", BAD_DATA) from None
     _print(outcome, output)
-    click.get_current_context().exit(console.FAILURE if outcome.pending else console.OK)
+    click.get_current_context().exit(terminal.FAILURE if outcome.pending else terminal.OK)
 
 
 async def _run(
@@ -151,7 +151,7 @@ async def _edit(
     reached: Sequence[Peer], pinned: Trust, folder: AccountFolder, request: _Request
 ) -> None:
     """Check that the change harms no running process, and make it in the unsaved files."""
-    console.show_progress("reading the fleet ...")
+    terminal.show_progress("reading the fleet ...")
     now = clock.now().wall
     _, results = await peer_reads.read_unverified(reached, (redis_keys.head_key(pinned.domain),))
     working = peer_reads.answering(reached, results, pinned.body.quorum.r)
@@ -181,13 +181,13 @@ async def _edit(
             folder.remove(shared)
     if request.added:
         folder.add(request.added, len(members))
-    console.show_progress("")
+    terminal.show_progress("")
 
 
 async def _check_shared_is_unused(
     working: Sequence[Peer], trust: Trust, folder: AccountFolder, shared: Account | None
 ) -> None:
-    console.show_progress("watching who uses the shared account ...")
+    terminal.show_progress("watching who uses the shared account ...")
     use = await fleet_use.watch_shared(working, trust)
     advice = "Give them the account of their service first, or add --force"
     if use.instances:
@@ -243,7 +243,7 @@ async def _remove_shared_data(peer: Peer, domain: str) -> None:
             tag = fresh_bytes(8).hex().encode()
             if isinstance((await peer.run([("UNLINK", *keys)], REPLY_BYTES, tag))[0], int):
                 return
-    console.print_text(
+    terminal.print_text(
         f"warning: {peer.id} has not deleted {' and '.join(keys)}; an administrator has to",
         err=True,
     )
@@ -261,14 +261,14 @@ def _print(outcome: _Outcome, output: str) -> None:
         for account in outcome.accounts
     ]
     if output == "json":
-        console.print_json({
+        terminal.print_json({
             "accounts": rows, "written": list(map(str, outcome.written)),
             "pending_peers": outcome.pending, "next_steps": outcome.steps,
         })  # fmt: skip
         return
     for path in outcome.written:
-        console.print_text(f"wrote {path}")
-    console.table(
+        terminal.print_text(f"wrote {path}")
+    terminal.table(
         ["account", "used by", *outcome.logins],
         (
             [
@@ -280,6 +280,8 @@ def _print(outcome: _Outcome, output: str) -> None:
         ),
     )
     if outcome.pending:
-        console.print_text(f"These peers do not have the change yet: {', '.join(outcome.pending)}.")
+        terminal.print_text(
+            f"These peers do not have the change yet: {', '.join(outcome.pending)}."
+        )
     if outcome.steps:
-        console.print_text(*outcome.steps)
+        terminal.print_text(*outcome.steps)

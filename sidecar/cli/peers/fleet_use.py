@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.core import readable
 from sidecar.core.decision import report_counters
@@ -15,9 +14,10 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.redis_client import Peer
 
 WATCH_MAX_MS = 5000
 _POLL_S = 0.25

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.peers.account_folder import AccountFolder
-from sidecar.config.sections import PeerAddress
+from sidecar.runtime.config.sections import PeerAddress
 
 
 async def for_peers(folder: AccountFolder, pending: Sequence[PeerAddress]) -> list[str]:

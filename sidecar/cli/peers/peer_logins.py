@@ -5,15 +5,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Literal
 
+from sidecar import terminal
 from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.options.peer_options import TIMEOUT_MS
-from sidecar.cli.output import console
 from sidecar.cli.peers.account_folder import Account
-from sidecar.cli.scaffold.accounts import OPERATOR, WRITER
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync.redis_connector import Connector
+from sidecar.deployment.scaffold.accounts import OPERATOR, WRITER
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync.redis_connector import Connector
 
 # Redis 7.0 and 7.2 close all connections when they load accounts. Sidecars connect again within
 # this time, so the next peer is never the second one that they miss.
@@ -49,13 +49,13 @@ async def log_in_all(address: PeerAddress, accounts: Sequence[Account]) -> dict[
     """Return name -> result of the login, for each account."""
     results: list[Login] = []
     for start in range(0, len(accounts), _LOGINS_AT_ONCE):
-        console.show_progress(f"{address.id}: trying account {start + 1} of {len(accounts)} ...")
+        terminal.show_progress(f"{address.id}: trying account {start + 1} of {len(accounts)} ...")
         batch = accounts[start : start + _LOGINS_AT_ONCE]
         results += await asyncio.gather(*(log_in(address, account) for account in batch))
         if not {"accepted", "refused"} & set(results):
             results = ["unknown"] * len(accounts)  # the peer does not answer
             break
-    console.show_progress("")
+    terminal.show_progress("")
     return {account.name: result for account, result in zip(accounts, results, strict=True)}
 
 
@@ -90,7 +90,7 @@ async def load(
         if await _has_changes(address, domain, changed):
             continue
         if loaded is not None:
-            console.show_progress(f"waiting for sidecars to connect to {loaded.id} again ...")
+            terminal.show_progress(f"waiting for sidecars to connect to {loaded.id} again ...")
             await asyncio.sleep(RECONNECT_S)
             if await ask(loaded, "PING") is None:
                 # The file locks the authorities out. The other peers keep the fleet running.

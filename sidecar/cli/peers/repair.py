@@ -4,16 +4,16 @@ from collections.abc import Sequence
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.peer_repair import Repair, repair_peers
 from sidecar.authority.signing import peer_objects
 from sidecar.authority.signing.missing_links import MissingLinks
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.sync.peer_failures import OK, explain_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import OK, explain_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 EXAMPLE = """\b
 Example:
@@ -44,15 +44,15 @@ def repair(*, options: PeerOptions, output: str) -> None:
     counts = {peer: _count(done.copied.get(peer, MissingLinks())) for peer in done.results}
     failed = [peer for peer, result in done.results.items() if result != OK]
     if output == "json":
-        console.print_json({"peers": dict(done.results), "copied": counts, "unreached": failed})
+        terminal.print_json({"peers": dict(done.results), "copied": counts, "unreached": failed})
     else:
         rows = ((peer, *counts[peer].values(), result) for peer, result in done.results.items())
-        console.table(["peer", "orders", "epochs", "trust documents", "result"], rows)
+        terminal.table(["peer", "orders", "epochs", "trust documents", "result"], rows)
     if failed:
         raise CliError(
             f"peers repair: {len(failed)} of {len(done.results)} peers may still lack something "
             f"{explain_failures(done.results)}; then repeat this command",
-            console.INCOMPLETE if len(failed) < len(done.results) else console.UNAVAILABLE,
+            terminal.INCOMPLETE if len(failed) < len(done.results) else terminal.UNAVAILABLE,
         )
 
 

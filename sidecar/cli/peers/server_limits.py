@@ -3,9 +3,9 @@
 from collections.abc import Iterable, Sequence
 
 from sidecar.authority.growth.limits import client_bytes as client_bytes  # noqa: PLC0414
-from sidecar.bounded_read import KIB, MIB
-from sidecar.cli import bundled_files
 from sidecar.core import readable
+from sidecar.runtime.host import bundled_files
+from sidecar.runtime.host.bounded_read import KIB, MIB
 
 SHIPPED_SIDECARS = 2000  # what the limits of deploy/redis/redis.conf are for
 SHIPPED_OLDER_SIDECARS = 1600

@@ -14,17 +14,16 @@ from typing import Any
 
 import click
 
-from sidecar import __version__
-from sidecar.cli.manifests import loader, manifest
-from sidecar.cli.manifests.case import KIND
+from sidecar import __version__, terminal
 from sidecar.cli.options.common_options import DURATION, EXISTING_FILE, text_output_option
-from sidecar.cli.output import console
 from sidecar.cli.policy import cases, request
 from sidecar.core.decision.gate import decide
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.manifests import loader, manifest
+from sidecar.policy.manifests.case import KIND
+from sidecar.policy.replay.fixture import Fixture
 
 FIRST_LOOPS = 100
 MS_PER_S = 1000
@@ -107,13 +106,13 @@ def bench(
         work = [(f"{compiled.name}/{start.method}{start.path}", compiled, routes, start)]
     work = _measurable(work)
     if output == "json":
-        console.print_json([_as_json(each) for each in _measure_all(work, count, time_ms)])
+        terminal.print_json([_as_json(each) for each in _measure_all(work, count, time_ms)])
         return
-    console.print_text(f"goos: {platform.system().lower()}", f"goarch: {platform.machine()}")
-    console.print_text("pkg: epochgate/policy", f"version: {__version__}")
+    terminal.print_text(f"goos: {platform.system().lower()}", f"goarch: {platform.machine()}")
+    terminal.print_text("pkg: epochgate/policy", f"version: {__version__}")
     for measurement in _measure_all(work, count, time_ms):
-        console.print_text(measurement)
-    console.print_text("PASS")
+        terminal.print_text(measurement)
+    terminal.print_text("PASS")
 
 
 def _measurable(work: Sequence[_Work]) -> list[_Work]:
@@ -124,8 +123,8 @@ def _measurable(work: Sequence[_Work]) -> list[_Work]:
             code = start.refusal.code
             problem = f"sidecars refuse this request before they evaluate the policy: {code}"
             if not kept:
-                raise console.CliError(f"{name}: {problem}", console.BAD_DATA)
-            console.print_text(f"note: {name} is not measured, because {problem}", err=True)
+                raise terminal.CliError(f"{name}: {problem}", terminal.BAD_DATA)
+            terminal.print_text(f"note: {name} is not measured, because {problem}", err=True)
     return kept
 
 

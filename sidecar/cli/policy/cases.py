@@ -15,12 +15,6 @@ from dataclasses import dataclass, fields, replace
 from functools import lru_cache
 from pathlib import Path
 
-from sidecar import file_kind
-from sidecar.cli.manifests import loader, manifest
-from sidecar.cli.manifests.case import EXPECT, KIND, read_fixture
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.server import ANY, METHODS, SERVERS, WEBSOCKET, Operation, Server
-from sidecar.config.yaml_document import Node
 from sidecar.core.decision.gate import Decision, Denial, Exempt, Permit, decide
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, routes
@@ -28,9 +22,15 @@ from sidecar.core.rules.clauses import Clause
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import Policy, Rule
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.fixture import Fixture
-from sidecar.file_kind import FileKind
-from sidecar.proxy.http1.request_parser import BODILESS
+from sidecar.gate.proxy.http1.request_parser import BODILESS
+from sidecar.policy.manifests import loader, manifest
+from sidecar.policy.manifests.case import EXPECT, KIND, read_fixture
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.server import ANY, METHODS, SERVERS, WEBSOCKET, Operation, Server
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.runtime.config.yaml_document import Node
+from sidecar.runtime.host import file_kind
+from sidecar.runtime.host.file_kind import FileKind
 
 FORWARDED = "permit or exempt"
 _HANDSHAKE = ((b"connection", b"upgrade"), (b"upgrade", b"websocket"))

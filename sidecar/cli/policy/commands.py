@@ -14,19 +14,19 @@ from pathlib import Path
 
 import click
 
-from sidecar import file_kind
+from sidecar import terminal
 from sidecar.cli.context import defaults
-from sidecar.cli.manifests import folders, loader, unmatchable_rules
-from sidecar.cli.manifests.case import KIND
-from sidecar.cli.manifests.loader import load, load_policy, load_routes
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_PATH, FILE, output_option
-from sidecar.cli.output import console
 from sidecar.cli.policy import cases, coverage, name_warnings, openapi
 from sidecar.cli.policy.cases import Result, Suite
-from sidecar.config.problem import Problem
 from sidecar.core import canonical
-from sidecar.file_kind import FileKind
+from sidecar.policy.manifests import folders, loader, unmatchable_rules
+from sidecar.policy.manifests.case import KIND
+from sidecar.policy.manifests.loader import load, load_policy, load_routes
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.host import file_kind
+from sidecar.runtime.host.file_kind import FileKind
 
 __all__ = ["load_policy", "load_routes", "policy"]
 
@@ -102,7 +102,7 @@ def check(places: tuple[Path, ...], output: str) -> None:
         else:
             rows.append({"file": str(file), "kind": kind, **_size_and_digest(raw)})
     for file, warning in name_warnings.of_files(loaded):
-        console.print_text(f"warning: {file}: {warning}", err=True)
+        terminal.print_text(f"warning: {file}: {warning}", err=True)
     if rows:
         _print_rows(rows, output)
     if problems:
@@ -159,21 +159,21 @@ def test(
     undecided = cases.undecided_rules(suites, results)
     coverages = coverage.measure(suites) if covering or threshold is not None else []
     if output == "json":
-        console.print_json({**_as_json(results, undecided), **coverage.as_json(coverages)})
+        terminal.print_json({**_as_json(results, undecided), **coverage.as_json(coverages)})
     else:
         _show_results(results, undecided)
         coverage.show(coverages)
     failed = sum(not result.passed for result in results)
     if failed:
-        raise console.CliError(f"{failed} of {len(results)} cases failed", console.TESTS_FAILED)
+        raise terminal.CliError(f"{failed} of {len(results)} cases failed", terminal.TESTS_FAILED)
     if fail_on_empty and not results:
-        raise console.CliError(
-            "no test case found; give a GatePolicyTest file", console.TESTS_FAILED
+        raise terminal.CliError(
+            "no test case found; give a GatePolicyTest file", terminal.TESTS_FAILED
         )
     for item in coverages:
         if threshold is not None and item.percent < threshold:
             problem = f"{item.file}: coverage is {item.percent:.1f}%, less than {threshold:g}%"
-            raise console.CliError(f"{problem}; --coverage lists the rest", console.TESTS_FAILED)
+            raise terminal.CliError(f"{problem}; --coverage lists the rest", terminal.TESTS_FAILED)
 
 
 @policy.command(epilog="\b\nExample:\n  epochgate policy build policy.yaml --out policy.json")
@@ -199,9 +199,9 @@ def _size_and_digest(raw: bytes) -> dict[str, object]:
 
 def _print_rows(rows: Sequence[dict[str, object]], output: str) -> None:
     if output == "json":
-        console.print_json(rows)
+        terminal.print_json(rows)
     else:
-        console.table(list(rows[0]), [list(row.values()) for row in rows])
+        terminal.table(list(rows[0]), [list(row.values()) for row in rows])
 
 
 def _suites(
@@ -245,7 +245,7 @@ def _without_cases(file: Path) -> Problem:
 
 def _show_results(results: Sequence[Result], undecided: Sequence[tuple[Path, str]]) -> None:
     if results:
-        console.table(
+        terminal.table(
             ["result", "policy", "case", "expected", "found"],
             [
                 (_word(r), os.path.normpath(r.policy), r.case.name, r.case.expected, r.actual)
@@ -253,9 +253,9 @@ def _show_results(results: Sequence[Result], undecided: Sequence[tuple[Path, str
             ],
         )  # fmt: skip
     for file, rule in undecided:
-        console.print_text(f"no test case is decided by: {os.path.normpath(file)}: rule {rule}")
+        terminal.print_text(f"no test case is decided by: {os.path.normpath(file)}: rule {rule}")
     passed = sum(result.passed for result in results)
-    console.print_text(f"{passed} of {len(results)} cases passed")
+    terminal.print_text(f"{passed} of {len(results)} cases passed")
 
 
 def _as_json(results: Sequence[Result], undecided: Sequence[tuple[Path, str]]) -> dict[str, object]:

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy import cases
 from sidecar.cli.policy.cases import Case, Suite
 from sidecar.cli.policy.trace import Outcome, Trace, context_of, reason_without_rules
@@ -65,9 +65,9 @@ def measure(suites: Sequence[Suite]) -> list[Coverage]:
 def show(coverages: Sequence[Coverage]) -> None:
     """Print the coverage of each policy, and what is not covered."""
     for coverage in coverages:
-        console.print_text(f"{coverage.file}: {coverage.percent:.1f}% covered")
+        terminal.print_text(f"{coverage.file}: {coverage.percent:.1f}% covered")
         for line in coverage.uncovered:
-            console.print_text(f"  not covered  {line}")
+            terminal.print_text(f"  not covered  {line}")
 
 
 def as_json(coverages: Sequence[Coverage]) -> dict[str, object]:

@@ -7,8 +7,8 @@ from typing import Any
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
-from sidecar.cli.output import console
 from sidecar.cli.policy import cases, found_names, request
 from sidecar.cli.policy.cases import Expected
 from sidecar.cli.policy.trace import Check, Outcome, Step, Trace, context_of, reason_without_rules
@@ -16,7 +16,7 @@ from sidecar.core.decision.problem import of_special_path
 from sidecar.core.reason import BY_CODE, Reason
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.replay.fixture import Fixture
 
 OBSERVED = "the policy is in observe mode, so the request is forwarded"
 _RUNS = {
@@ -61,7 +61,7 @@ def explain(file_: Path, table: Path, described: Mapping[str, Any], output: str)
     decision = cases.summarize(cases.decide_fixture(policy, routes, fixture))
     explanation = Explanation(policy, routes, fixture, decision)
     if output == "json":
-        console.print_json(explanation.as_json())
+        terminal.print_json(explanation.as_json())
     else:
         explanation.show()
 
@@ -109,26 +109,26 @@ class Explanation:
     def show(self) -> None:
         """Print the explanation as text."""
         fixture = self._fixture
-        console.print_text(
+        terminal.print_text(
             f"{fixture.method} {fixture.target.decode()}: {_decision_line(self._decision)}"
         )
         for line in (*self._reasons(), *self._names.lines()):
-            console.print_text(f"  {line}")
+            terminal.print_text(f"  {line}")
         if not self.steps:
             return
-        console.print_text()
+        terminal.print_text()
         rows = [
             (step.rule.name, step.rule.action, step.outcome.value, _why(step))
             for step in self.steps
         ]
-        console.table(("rule", "action", "result", "because"), rows)
+        terminal.table(("rule", "action", "result", "because"), rows)
         for step in self.steps:
             for check in step.checks:
                 if check.name:
                     _show_expression(step, check)
         if self._variables:
-            console.print_text()
-            console.table(("variable", "value"), list(self._variables.items()))
+            terminal.print_text()
+            terminal.table(("variable", "value"), list(self._variables.items()))
 
     def as_json(self) -> dict[str, object]:
         """Return the explanation for JSON output."""
@@ -184,9 +184,9 @@ def _check_agreement(steps: list[Step], decision: Expected) -> None:
         reason = Reason.UPGRADE_UNSUPPORTED
     explained = (rule, clause, None if permitted else reason.code)
     if explained != (decision.rule, decision.clause, decision.reason):
-        raise console.CliError(
+        raise terminal.CliError(
             f"explained as {explained}, but decided as {decision}: this is a bug in epochgate",
-            console.INTERNAL,
+            terminal.INTERNAL,
         )
 
 
@@ -210,9 +210,9 @@ def _why(step: Step) -> str:
 
 
 def _show_expression(step: Step, check: Check) -> None:
-    console.print_text("", f"{check.what} {check.name} of {step.rule.name}")
+    terminal.print_text("", f"{check.what} {check.name} of {step.rule.name}")
     rows = [(part.text, part.value) for part in check.parts]
-    console.table(("expression", "value"), [*rows, (check.expected, check.actual)])
+    terminal.table(("expression", "value"), [*rows, (check.expected, check.actual)])
 
 
 def _step(step: Step) -> dict[str, object]:

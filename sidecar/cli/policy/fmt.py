@@ -5,17 +5,17 @@ from pathlib import Path
 
 import click
 
-from sidecar import saved_text
-from sidecar.cli.manifests import folders, loader, manifest
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.cli.manifests.schema import KINDS, file_name
-from sidecar.cli.manifests.schema import schema as json_schema
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_PATH, Word
-from sidecar.cli.output import console
-from sidecar.cli.policy.formatter import line_diff
-from sidecar.cli.policy.formatter.formatter import UnformattableError, format_manifest
-from sidecar.config import yaml_document
-from sidecar.config.problem import ConfigError, Problem
+from sidecar.policy.formatter import line_diff
+from sidecar.policy.formatter.formatter import UnformattableError, format_manifest
+from sidecar.policy.manifests import folders, loader, manifest
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.policy.manifests.schema import KINDS, file_name
+from sidecar.policy.manifests.schema import schema as json_schema
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.host import saved_text
 
 _EXAMPLE = """\b
 Example:
@@ -63,18 +63,18 @@ def fmt(places: tuple[Path, ...], *, check: bool, diff: bool, write: bool) -> No
     texts = {file: _formatted(file) for file in files}
     changed = [file for file, new in texts.items() if new != _text(file)]
     if not (check or diff or write):
-        console.print_document(texts[files[0]])
+        terminal.print_document(texts[files[0]])
     for file in changed:
         if write:
             file.write_text(texts[file], encoding="utf-8")
         if diff:
-            console.print_document(_difference(file, texts[file]))
+            terminal.print_document(_difference(file, texts[file]))
         elif check or write:
-            console.print_text(str(file))
+            terminal.print_text(str(file))
     if changed and (check or diff):
         problem = f"{len(changed)} of {len(files)} files are not formatted"
         command = shlex.join(["epochgate", "policy", "fmt", "-w", *map(str, places)])
-        raise console.CliError(f"{problem}; run: {command}", console.DIFFERENT)
+        raise terminal.CliError(f"{problem}; run: {command}", terminal.DIFFERENT)
 
 
 @click.command(epilog=_SCHEMA_EXAMPLE)
@@ -86,9 +86,9 @@ def schema(kind: str | None) -> None:
     lists all kinds.
     """
     if kind is None:
-        console.table(["kind", "schema"], [(known, file_name(known)) for known in KINDS])
+        terminal.table(["kind", "schema"], [(known, file_name(known)) for known in KINDS])
     else:
-        console.print_json(json_schema(kind))
+        terminal.print_json(json_schema(kind))
 
 
 def _text(file: Path) -> str:

@@ -9,7 +9,7 @@ from sidecar.core.request.sources import NOT_LISTED, Sources
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
 from sidecar.core.rules.served_models import ServedModels
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.replay.fixture import Fixture
 
 
 @dataclass(slots=True)

@@ -4,7 +4,6 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from sidecar.cli.manifests import loader
 from sidecar.core import canonical
 from sidecar.core.request.model_names import Spelling
 from sidecar.core.request.source_body import ModelBody
@@ -14,8 +13,9 @@ from sidecar.core.rules.expression.checking import Nodes
 from sidecar.core.rules.expression.environment import VARIABLES
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.policy import clause_names
-from sidecar.explain.policy.clause_names import MODEL
+from sidecar.policy.diff import clause_names
+from sidecar.policy.diff.clause_names import MODEL
+from sidecar.policy.manifests import loader
 
 _MCP_HEADERS = {"mcp-name": "request.tool", "mcp-method": "request.rpcMethod"}
 _MODEL_HEADER = re.compile(r"(?:.*-)?model(?:-name|-id)?")

@@ -4,10 +4,10 @@ import json
 from pathlib import Path
 from urllib.parse import quote
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.cli.manifests.server import METHODS, Operation
-from sidecar.config.problem import Problem
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.policy.manifests.server import METHODS, Operation
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.host import bounded_read, saved_text
 
 _LIMIT = bounded_read.Limit("an OpenAPI description", 16 * bounded_read.MIB)
 _OPERATIONS_MAX = 10_000

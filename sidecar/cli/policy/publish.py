@@ -11,29 +11,29 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.growth import limits, peer_usage
 from sidecar.authority.signing import peer_objects, service_entries
 from sidecar.authority.signing.object_signer import list_removals
 from sidecar.cli.epoch import entries
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.fleet_status.preview import Preview, print_preview, read_preview
-from sidecar.cli.manifests import loader, unmatchable_rules
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.file_or_digest import PREFIX
 from sidecar.cli.options.peer_options import PeerOptions, peer_options, show_acks
 from sidecar.cli.options.service_option import for_option
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, advise
-from sidecar.sync.redis_client import Peer
+from sidecar.policy.manifests import loader, unmatchable_rules
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError, advise
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 EXAMPLE = """\b
 Example:
@@ -76,14 +76,14 @@ def publish(
     try:
         trust, results, more, preview = to.run(job)
     except CeremonyError as error:
-        raise CliError(f"policy publish: {error}", console.BAD_DATA) from None
+        raise CliError(f"policy publish: {error}", terminal.BAD_DATA) from None
     rows: list[dict[str, object]] = [
         {"file": str(file), "kind": kind, "bytes": len(raw), "sha256": canonical.digest(raw)}
         for file, kind, raw in built
     ]
     if output != "json":
-        console.table(list(rows[0]), [list(row.values()) for row in rows])
-        console.print_text()
+        terminal.table(list(rows[0]), [list(row.values()) for row in rows])
+        terminal.print_text()
     need = trust.body.quorum.w
     reach = Reach(results, trust.body.quorum, need, ("policy", "publish", *files))
     fields = {"published": rows, **reach.as_json()} if output == "json" else {}
@@ -94,15 +94,17 @@ def publish(
         raise CliError(
             f"policy publish: {acks} of {need} needed peers stored the files; run the command "
             f"again until enough do; {advise(results)}",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
     if output != "json":
-        console.print_text("", f"{acks} of {len(results)} peers hold it, {need} were needed. next:")
+        terminal.print_text(
+            "", f"{acks} of {len(results)} peers hold it, {need} were needed. next:"
+        )
         scope = ["--for", for_service] if for_service else ["--keep"]
         words = [*_options_for_epoch(built), *more, *scope, "--watch"]
         keys = ("epoch", trust.role_keys(Role.EPOCH).threshold)
-        console.print_text(f"  {format_command('epoch', 'issue', *words, keys=keys)}")
-        console.print_text("No sidecar uses the files yet, so there is nothing to undo.", err=True)
+        terminal.print_text(f"  {format_command('epoch', 'issue', *words, keys=keys)}")
+        terminal.print_text("No sidecar uses the files yet, so there is nothing to undo.", err=True)
     if preview is not None:
         print_preview(preview, "an epoch with these files", output)
 

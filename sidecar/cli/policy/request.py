@@ -11,21 +11,21 @@ from typing import Any, TypeVar
 
 import click
 
-from sidecar import bounded_read, file_kind
-from sidecar.cli.manifests.case import KIND, read_fixture
-from sidecar.cli.manifests.loader import load_policy, load_routes
-from sidecar.cli.manifests.manifest import ManifestReader, ResourceError, suggest
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_FILE
-from sidecar.cli.output import console
 from sidecar.cli.policy import cases
-from sidecar.config import yaml_document
-from sidecar.config.problem import ConfigError
-from sidecar.config.yaml_document import Items, Node, Scalar, Table
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.fixture import Fixture
-from sidecar.file_kind import FileKind
+from sidecar.policy.manifests.case import KIND, read_fixture
+from sidecar.policy.manifests.loader import load_policy, load_routes
+from sidecar.policy.manifests.manifest import ManifestReader, ResourceError, suggest
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.yaml_document import Items, Node, Scalar, Table
+from sidecar.runtime.host import bounded_read, file_kind
+from sidecar.runtime.host.file_kind import FileKind
 
 F = TypeVar("F", bound=Callable[..., object])
 
@@ -104,7 +104,7 @@ def _case(file: Path | None, name: str) -> Fixture:
         if case.name == name:
             return case.fixture
     similar = suggest(name, (case.name for case in suite.cases), listed=False)
-    raise console.CliError(f"{file}: no test case is named {name!r}{similar}", console.BAD_DATA)
+    raise terminal.CliError(f"{file}: no test case is named {name!r}{similar}", terminal.BAD_DATA)
 
 
 def _parsed(file: Path) -> Node:
@@ -114,8 +114,8 @@ def _parsed(file: Path) -> Node:
             if found is FileKind.CASES
             else found.advice(file)
         )
-        raise console.CliError(
-            f"-f: {file}: is {found.title}, not a request{hint}", console.BAD_DATA
+        raise terminal.CliError(
+            f"-f: {file}: is {found.title}, not a request{hint}", terminal.BAD_DATA
         )
     try:
         raw = bounded_read.CONFIGURATION.read(file)

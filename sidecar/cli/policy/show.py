@@ -6,16 +6,16 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.authority.archive import named_blobs
 from sidecar.authority.signing import peer_objects
 from sidecar.cli.epoch.past import GOVERNANCE, Past, read_past
 from sidecar.cli.options.common_options import text_output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
-from sidecar.cli.output import console
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.core.objects.epoch import BASELINE
 from sidecar.core.reason import ProtocolError
-from sidecar.explain.policy import readable_form
+from sidecar.policy.diff import readable_form
+from sidecar.terminal import BAD_DATA, CliError
 
 PREFIX = "sha256:"
 DIGEST_DIGITS = 64
@@ -62,10 +62,10 @@ def show(*, digest: str, options: PeerOptions, folders: tuple[Path, ...], output
     except ProtocolError as error:
         raise CliError(f"{PREFIX}{sha256}: {error.detail}", BAD_DATA) from None
     if output == "json":
-        console.print_document(raw)
+        terminal.print_document(raw)
         return
-    console.print_text(f"# {PREFIX}{sha256}", f"# {_describe_use(past, sha256)}")
-    console.print_text(*text.splitlines())
+    terminal.print_text(f"# {PREFIX}{sha256}", f"# {_describe_use(past, sha256)}")
+    terminal.print_text(*text.splitlines())
 
 
 def _read_published(options: PeerOptions, sha256: str) -> bytes | None:

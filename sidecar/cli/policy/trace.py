@@ -34,8 +34,8 @@ from sidecar.core.rules.policy_body import (
 )
 from sidecar.core.rules.routes import RouteTable
 from sidecar.core.rules.rule import names_websocket
-from sidecar.explain.policy.wording import to_text
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.diff.wording import to_text
+from sidecar.policy.replay.fixture import Fixture
 
 
 class Outcome(Enum):

@@ -9,13 +9,12 @@ from pathlib import Path
 
 import click
 
-from sidecar import clock, file_kind
+from sidecar import terminal
 from sidecar.authority.signing.object_signer import TrustPlan, make_trust
 from sidecar.authority.signing.trust_draft import Draft, check, open_complete, root_signers, tallies
 from sidecar.cli.options.common_options import DURATION, FILE, Word, output_option
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output import console, trust_document
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import trust_document
 from sidecar.cli.trust import draft_commands, sign_commands, value_checks
 from sidecar.cli.trust import holders as key_holders
 from sidecar.cli.trust.document_files import find_predecessor, read_draft
@@ -23,9 +22,11 @@ from sidecar.cli.trust.draft_commands import COUNT, fresh_seed
 from sidecar.core import canonical
 from sidecar.core.objects.signers import signed_by
 from sidecar.core.objects.trust import Limits, Role, Trust
-from sidecar.file_kind import FileKind
-from sidecar.signer import FileSigner
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.host import clock, file_kind
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.terminal import CliError
 
 FILE_NAME = "trust.json"
 
@@ -154,21 +155,21 @@ def init(
     try:
         sealed = make_trust(replace(plan, holders=named), keys, clock.now().wall)
     except CeremonyError as error:
-        raise CliError(f"trust init: {error}; change the options", console.USAGE) from None
+        raise CliError(f"trust init: {error}; change the options", terminal.USAGE) from None
     _write_files(out, files, sealed)
     if output == "json":
         counts_by_role = {
             role.value: len(role_keys) for role, role_keys in keys.items() if role_keys
         }
-        console.print_json(
+        terminal.print_json(
             {"trust": str(out / FILE_NAME), "keys": counts_by_role, "domain": domain}
         )
         return
     trust_document.print_trust(load_trust(out / FILE_NAME))
-    console.print_text(
+    terminal.print_text(
         "", f"written: {out / FILE_NAME} and {sum(counts.values())} keys in {out / 'keys'}"
     )
-    console.print_text(
+    terminal.print_text(
         "next: copy the trust document to every sidecar and authority; move the root, epoch and",
         "resume keys offline; then: epochgate epoch issue --help",
     )
@@ -190,14 +191,14 @@ def new_key(file: Path, output: str) -> None:
     except FileExistsError:
         raise CliError(
             f"trust new-key: {file} exists; keys are never replaced: choose another name",
-            console.USAGE,
+            terminal.USAGE,
         ) from None
     if output == "json":
-        console.print_json({"file": str(file), "keyid": key.key_id, "public": key.public.hex()})
+        terminal.print_json({"file": str(file), "keyid": key.key_id, "public": key.public.hex()})
         return
-    console.print_text(f"written: {file}")
-    console.print_text(f"key id:  {key.key_id}")
-    console.print_text(f"public:  {key.public.hex()}")
+    terminal.print_text(f"written: {file}")
+    terminal.print_text(f"key id:  {key.key_id}")
+    terminal.print_text(f"public:  {key.public.hex()}")
 
 
 @trust.command(epilog=SHOW_EXAMPLE)
@@ -227,7 +228,7 @@ def show(file: Path, previous: Path | None, output: str) -> None:
         raise CliError(message, error.exit_code) from None
     signers = root_signers(document)
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             {
                 "sha256": document.sha256,
                 "signers": signers,
@@ -236,7 +237,7 @@ def show(file: Path, previous: Path | None, output: str) -> None:
         )
         return
     trust_document.print_trust(document)
-    console.print_text("", f"signed by: {signed_by(document.body, Role.ROOT, signers)}")
+    terminal.print_text("", f"signed by: {signed_by(document.body, Role.ROOT, signers)}")
 
 
 @trust.command(epilog=EXPORT_EXAMPLE)
@@ -255,14 +256,14 @@ def export(file: Path, form: str) -> None:
     """
     document = load_trust(file)
     if form == "json":
-        console.print_document(canonical.dump(document.body))
+        terminal.print_document(canonical.dump(document.body))
         return
     for role in Role:
         for key, public in sorted(document.keys[role].items()):
             if form == "hex":
-                console.print_text(f"{role.value} {key} {public.hex()}")
+                terminal.print_text(f"{role.value} {key} {public.hex()}")
             else:
-                console.print_document(f"# {role.value} {key}\n{trust_document.pem(public)}")
+                terminal.print_document(f"# {role.value} {key}\n{trust_document.pem(public)}")
 
 
 for command in (
@@ -288,9 +289,9 @@ def _print_draft(current: Trust, draft: Draft, file: Path, output: str) -> None:
         if not missing:
             open_complete(current, draft.raw, now)
     except CeremonyError as error:
-        raise CliError(f"trust show: {file}: {error}", console.VERIFICATION_FAILED) from None
+        raise CliError(f"trust show: {file}: {error}", terminal.VERIFICATION_FAILED) from None
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             {
                 "sha256": draft.sha256,
                 "complete": not missing,
@@ -301,15 +302,15 @@ def _print_draft(current: Trust, draft: Draft, file: Path, output: str) -> None:
         )
     else:
         trust_document.print_trust(after)
-        console.print_text()
+        terminal.print_text()
         trust_document.print_changes(current.body, draft.body)
-        console.print_text()
+        terminal.print_text()
         trust_document.print_tallies(sides, current.body, draft.body)
     if missing:
         raise CliError(
             f"draft: {file}: signatures are missing, so it can't be published; add them with "
             "epochgate trust sign",
-            console.UNVERIFIABLE,
+            terminal.UNVERIFIABLE,
         )
 
 
@@ -324,7 +325,7 @@ def _trust_plan(domain: str, drift: str, options: Mapping[str, int | None]) -> T
             raise CliError(
                 f"--{role.value}-keys {count}: fewer than the {need} keys that must sign; create "
                 f"more keys, or use --{role.value}-threshold {count}",
-                console.USAGE,
+                terminal.USAGE,
             )
     limits = Limits(
         ttl_max_ms=number("ttl_max"),
@@ -349,7 +350,7 @@ def _check_unused(out: Path) -> None:
         if path.exists():
             raise CliError(
                 f"trust init: {path} exists; keys are never replaced: choose another --out",
-                console.USAGE,
+                terminal.USAGE,
             )
 
 

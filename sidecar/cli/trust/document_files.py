@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar import atomic_file, clock, file_kind, saved_text
+from sidecar import terminal
 from sidecar.authority.signing import trust_draft
 from sidecar.authority.signing.trust_draft import Draft
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import atomic_file, clock, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import CliError
 
 MODE = 0o644  # nothing in a trust document is secret
 
@@ -33,7 +33,7 @@ def read_draft(path: Path) -> Draft:
             f"is neither a draft nor a trust document ({error}); give a file that a command such "
             "as `epochgate trust rotate` has written"
         )
-        raise CliError(f"draft: {path}: {problem}", console.BAD_DATA) from None
+        raise CliError(f"draft: {path}: {problem}", terminal.BAD_DATA) from None
 
 
 def find_predecessor(known: Trust, draft: Draft, *folders: Path) -> Trust:

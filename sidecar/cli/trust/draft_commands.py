@@ -11,18 +11,19 @@ from typing import TypeVar
 import click
 import msgspec
 
-from sidecar import signer
+from sidecar import terminal
 from sidecar.authority.signing import trust_edits
 from sidecar.cli.options.common_options import DURATION, FOLDER, Word
-from sidecar.cli.output import console, trust_document
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import trust_document
 from sidecar.cli.trust import holders as key_holders
 from sidecar.cli.trust import value_checks
 from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Limits, Role, TrustBody
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.terminal import CliError
 
 T = TypeVar("T", bound=msgspec.Struct)
 
@@ -117,13 +118,13 @@ def rotate(  # noqa: PLR0913, one for each option
     were stolen, use --replace. For --holder, the keys of --new-key come before generated keys.
     """
     if generate and out_keys is None:
-        raise CliError("--generate: name a folder for the new keys with --out-keys", console.USAGE)
+        raise CliError("--generate: name a folder for the new keys with --out-keys", terminal.USAGE)
     if (generate is None) != (out_keys is None) or not (new or generate):
         raise CliError(
-            "trust rotate: no new keys; use --new-key, or --generate and --out-keys", console.USAGE
+            "trust rotate: no new keys; use --new-key, or --generate and --out-keys", terminal.USAGE
         )
     if replace and retire:
-        raise CliError("--replace and --retire both select old keys; use one", console.USAGE)
+        raise CliError("--replace and --retire both select old keys; use one", terminal.USAGE)
     generated = [FileSigner(fresh_seed()) for _ in range(generate or 0)]
     public = [*(signer.load_public(name) for name in new), *(key.public for key in generated)]
     named = key_holders.of_new_keys(holders, public)
@@ -248,10 +249,10 @@ def set_values(
     def edit(body: TrustBody, now: WallMs) -> TrustBody:
         old = body.quorum
         quorum = value_checks.choose_quorum(
-            values["n"] or old.n, values["r"], values["w"], (old.r, old.w), console.BAD_DATA
+            values["n"] or old.n, values["r"], values["w"], (old.r, old.w), terminal.BAD_DATA
         )
         limits = _replace_fields(body.limits, {**values, "drift_ppm": drift_ppm}, Limits)
-        value_checks.check_limits(limits, console.BAD_DATA)
+        value_checks.check_limits(limits, terminal.BAD_DATA)
         expiry = body.expires if expires is None else now + expires
         body = msgspec.structs.replace(body, quorum=quorum, limits=limits, expires=expiry)
         return (
@@ -288,7 +289,7 @@ def renew(*, editor: DraftEditor, expires: int | None, keys_ms: int | None) -> N
             if keys_ms is not None:
                 body = trust_edits.extend_keys(body, ends, now + keys_ms)
             elif (first := min(ends.values(), default=end)) < end:
-                console.print_text(
+                terminal.print_text(
                     f"note: a key of role {role.value} is valid only until "
                     f"{trust_document.format_time(first)}; --keys extends it",
                     err=True,
@@ -310,12 +311,12 @@ def _save_keys(keys: Sequence[FileSigner], folder: Path, name: str) -> list[Path
             raise CliError(
                 f"--out-keys: {path} exists; keys are never replaced: choose another folder, "
                 f"or use that key with --new-key {path}",
-                console.USAGE,
+                terminal.USAGE,
             )
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     for key, path in zip(keys, paths, strict=True):
         key.save(path)
-        console.print_text(f"key: {path}: {key.key_id[: trust_document.SHORT]}", err=True)
+        terminal.print_text(f"key: {path}: {key.key_id[: trust_document.SHORT]}", err=True)
     return paths
 
 

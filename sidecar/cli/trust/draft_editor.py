@@ -17,15 +17,14 @@ from typing import TypeVar
 import click
 import msgspec
 
-from sidecar import atomic_file, clock, file_kind, saved_text
+from sidecar import terminal
 from sidecar.authority.signing import trust_draft, trust_edits
 from sidecar.authority.signing import trust_floors as floor
 from sidecar.authority.signing.object_signer import open_epoch
 from sidecar.authority.signing.trust_draft import Draft
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, PeerTarget, load_trust
-from sidecar.cli.output import console, questions, trust_document
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import questions, trust_document
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.trust import document_files, fleet_view, next_steps
 from sidecar.cli.trust.document_files import read_draft
@@ -34,7 +33,9 @@ from sidecar.cli.trust.preview import Preview
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Mark, Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.host import atomic_file, clock, file_kind, saved_text
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.terminal import CliError
 
 F = TypeVar("F", bound=Callable[..., object])
 Edit = Callable[[TrustBody, WallMs], TrustBody]
@@ -96,11 +97,11 @@ class DraftEditor:
             body, view = self._set_floors(_make_room(edited, current), now)
             change = Change(current, trust_draft.check(current, Draft(body, {})), view, now)
         except CeremonyError as error:
-            raise CliError(f"trust: {error}", console.BAD_DATA) from None
+            raise CliError(f"trust: {error}", terminal.BAD_DATA) from None
         preview = Preview(change, list_effects(change))
         if self.output != "json":
             trust_document.print_changes(current.body, body)
-            console.print_text()
+            terminal.print_text()
         preview.confirm("Draft", yes=self.yes)
         return PlannedEdit(Draft(body, {}), out, preview)
 
@@ -110,14 +111,14 @@ class DraftEditor:
         draft, out = planned.draft, planned.out
         atomic_file.replace(out, draft.raw, document_files.MODE)
         if saved := document_files.save_versions(self._chain[1:], out.parent):
-            console.print_text(
+            terminal.print_text(
                 f"note: version {current.version} is in force, but the file has version "
                 f"{self._chain[0].version}; key holders with that file also need "
                 f"{', '.join(map(str, saved))} beside the draft",
                 err=True,
             )
         if self.output == "json":
-            console.print_json(
+            terminal.print_json(
                 {
                     "draft": str(out),
                     "version": draft.body.version,
@@ -134,7 +135,7 @@ class DraftEditor:
             "trust", "sign", out, *previous, repeat=("--config", "--peer"),
             keys=("root", current.role_keys(Role.ROOT).threshold),
         )  # fmt: skip
-        console.print_text(
+        terminal.print_text(
             f"written: {out}: draft of version {draft.body.version}, {draft.sha256}",
             "next: edit the draft again, or sign it with the root keys and publish it:",
             f"  {sign}",
@@ -151,7 +152,7 @@ class DraftEditor:
         if self.options.trust_file is None:
             raise CliError(
                 "no trust document specified; use --trust trust.json or --config authority.yaml",
-                console.USAGE,
+                terminal.USAGE,
             )
         return load_trust(self.options.trust_file)
 
@@ -231,7 +232,7 @@ def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
             f"next version with --trust {out}, or move the file away"
         )
     if draft.signatures:
-        console.print_text(
+        terminal.print_text(
             f"warning: {out}: removed {len(draft.signatures)} signatures, because the draft has "
             "changed; it must be signed again",
             err=True,
@@ -242,7 +243,7 @@ def _open_draft(out: Path, current: Trust, now: WallMs) -> Draft:
 def _make_room(body: TrustBody, current: Trust) -> TrustBody:
     shorter = trust_edits.make_room(body, current.body)
     if count := len(set(body.revoked) - set(shorter.revoked)):
-        console.print_text(
+        terminal.print_text(
             f"warning: the trust document is nearly full, so the draft shortens or leaves out the "
             f"oldest revocations ({count}); their keys stay without a role, and version "
             f"{current.version} lists them",
@@ -257,5 +258,5 @@ def _epoch_mark(path: Path, current: Trust, now: WallMs) -> Mark:
     except ProtocolError as error:
         problem = file_kind.mismatch(path, file_kind.FileKind.EPOCH)
         problem = problem or f"{error}; see: epochgate explain {error.reason.code}"
-        raise CliError(f"--floor-epoch: {path}: {problem}", console.VERIFICATION_FAILED) from None
+        raise CliError(f"--floor-epoch: {path}: {problem}", terminal.VERIFICATION_FAILED) from None
     return Mark(seq=epoch.seq, sha256=epoch.sha256)

@@ -12,7 +12,6 @@ from sidecar.authority.signing.trust_floors import count_readable, is_readable
 from sidecar.cli.fleet_status.clock_check import TOLERANCE_MS
 from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.trust.fleet_view import FleetView
-from sidecar.config import sections
 from sidecar.core import canonical, envelope, readable
 from sidecar.core.expiry import DAY_MS
 from sidecar.core.follower import epoch_demands
@@ -25,6 +24,7 @@ from sidecar.core.objects.signers import name_keys
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import effective_limits
+from sidecar.runtime.config import sections
 
 _REDRAFT = "delete the draft and write it again with --config"
 _WITHOUT_KEYS = {

@@ -5,7 +5,6 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from sidecar import clock
 from sidecar.authority.signing import (
     peer_objects,
     peer_orders,
@@ -28,10 +27,11 @@ from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, profile
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.profile import Profile
-from sidecar.sync import peer_failures, peer_reads
-from sidecar.sync.peer_failures import CeremonyError, TooFewPeersError, explain_failures
-from sidecar.sync.peer_reads import PeerLike
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_failures, peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError, TooFewPeersError, explain_failures
+from sidecar.runtime.sync.peer_reads import PeerLike
+from sidecar.runtime.sync.redis_client import Peer
 
 KEY_CHANGE_S = 1.5  # an authority takes a new key file within this time
 SETTLE_MAX_S = 6.0

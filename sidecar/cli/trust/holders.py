@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from sidecar import signer
+from sidecar import terminal
 from sidecar.authority.signing import trust_edits
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
 from sidecar.core import envelope
 from sidecar.core.envelope import PublicKey
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust_body import HOLDER_MAX_CHARS, HOLDER_PATTERN, TrustBody
+from sidecar.runtime.host import signer
+from sidecar.terminal import CliError
 
 _KEY_ID = re.compile(r"[0-9a-fA-F]{1,64}")
 
@@ -51,7 +51,7 @@ def set_holder(
     of the trust document, which everybody who verifies a proof can read.
     """
     if (name is None) != remove:
-        raise CliError("trust set-holder: use either --name NAME or --remove", console.USAGE)
+        raise CliError("trust set-holder: use either --name NAME or --remove", terminal.USAGE)
     holder = None if name is None else check_name(name, "--name")
     prefixes = [
         key if _KEY_ID.fullmatch(key) else envelope.key_id(signer.load_public(key)) for key in keys
@@ -79,7 +79,7 @@ def check_name(text: str, option: str) -> str:
         if wrong is None
         else f"contains U+{ord(wrong):04X}, which is invisible or controls the display; remove it"
     )
-    raise CliError(f"{option} {text[: 2 * HOLDER_MAX_CHARS]!r}: the name {problem}", console.USAGE)
+    raise CliError(f"{option} {text[: 2 * HOLDER_MAX_CHARS]!r}: the name {problem}", terminal.USAGE)
 
 
 def of_new_keys(names: Sequence[str], keys: Sequence[PublicKey]) -> dict[str, str]:
@@ -93,7 +93,7 @@ def of_new_keys(names: Sequence[str], keys: Sequence[PublicKey]) -> dict[str, st
             f"--holder: the number of names ({len(names)}) is not that of the new keys "
             f"({len(keys)}); give one for each key, or name single keys afterwards with "
             "`epochgate trust set-holder`",
-            console.USAGE,
+            terminal.USAGE,
         )
     pairs = zip(keys, names, strict=False)
     return {envelope.key_id(key): check_name(name, "--holder") for key, name in pairs}
@@ -116,9 +116,9 @@ def of_key_files(values: Sequence[str], key_ids: Mapping[str, str]) -> dict[str,
             if not equals or file not in key_ids:
                 raise CliError(
                     f"--holder {value!r}: write KEY=NAME, where KEY is one of {', '.join(key_ids)}",
-                    console.USAGE,
+                    terminal.USAGE,
                 )
             if key_ids[file] in holders:
-                raise CliError(f"--holder: the key {file} is named twice", console.USAGE)
+                raise CliError(f"--holder: the key {file} is named twice", terminal.USAGE)
             holders[key_ids[file]] = check_name(name, "--holder")
     return holders

@@ -5,9 +5,9 @@ from pathlib import Path
 
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.trust_document import SHORT
-from sidecar.config import units
 from sidecar.core.objects.signers import name_keys
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.runtime.config import units
 
 _AUTHORITY_ROLES = (Role.BEAT, Role.LOG, Role.WITNESS)
 

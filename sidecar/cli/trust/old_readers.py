@@ -9,14 +9,14 @@ from dataclasses import replace
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.epoch import versions
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.cli.trust.effects import Effect, new_features
 from sidecar.cli.trust.preview import Preview
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Trust
+from sidecar.terminal import CliError
 
 _UPGRADE = "Upgrade them first"
 _RETRY = "Repeat the command when enough peers answer"
@@ -56,7 +56,7 @@ def check(
     if problems and not force:
         raise CliError(
             f"trust {later[-1].version}: {'; '.join(problems)}. {advice}. With --force, {_RESULT}",
-            console.UNAVAILABLE if shown.change.view is None else console.BAD_DATA,
+            terminal.UNAVAILABLE if shown.change.view is None else terminal.BAD_DATA,
         )
     return replace(
         shown, effects=[*shown.effects, *(Effect(f"{one}; {_RESULT}") for one in problems)]

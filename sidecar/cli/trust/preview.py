@@ -3,17 +3,18 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from sidecar import clock
+from sidecar import terminal
+from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.reports import count_instances
 from sidecar.cli.options.peer_options import PeerTarget
-from sidecar.cli.output import console, questions
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import questions
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.trust import fleet_view
 from sidecar.cli.trust.effects import Change, Effect, list_effects
 from sidecar.core.objects.trust import Role, Trust
-from sidecar.fleet_view.names import list_names
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.terminal import CliError
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,11 +50,11 @@ class Preview:
         resume = ("resume", self.change.after.role_keys(Role.RESUME).threshold)
         for effect in self.effects:
             label = "warning" if effect.is_serious else "note"
-            console.print_text(f"{label}: {effect.text}", err=True)
+            terminal.print_text(f"{label}: {effect.text}", err=True)
             for what in (*effect.clears, *(["--compact"] if effect.needs_compaction else [])):
                 command = format_command("clear", what, "--reason", "new keys", keys=resume)
-                console.print_text(f"  {command}", err=True)
-        console.print_text(f"fleet: {self._summary()}", err=True)
+                terminal.print_text(f"  {command}", err=True)
+        terminal.print_text(f"fleet: {self._summary()}", err=True)
         if self.is_serious:
             questions.confirm(f"{action} version {self.change.after.version} anyway?", yes=yes)
 
@@ -77,6 +78,6 @@ def look(target: PeerTarget | None, current: Trust, after: Trust) -> Preview:
         try:
             view = target.run(lambda peers: fleet_view.read_view(peers, current, after))
         except (CliError, CeremonyError) as error:
-            console.print_text(f"warning: the fleet was not checked: {error}", err=True)
+            terminal.print_text(f"warning: the fleet was not checked: {error}", err=True)
     change = Change(current, after, view, clock.now().wall)
     return Preview(change, list_effects(change))

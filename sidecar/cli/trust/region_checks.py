@@ -5,15 +5,15 @@
 
 from collections.abc import Mapping, Sequence
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority.signing import missing_links, regions
 from sidecar.authority.signing.peer_holdings import HoldingsReader
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Trust
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import REJOIN, group_failures
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import REJOIN, group_failures
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 
 async def check_regions(
@@ -44,16 +44,16 @@ async def check_regions(
     unread = regions.describe_unread({**read, **reader.results}, quorum)
     if regions.may_form_region(forks, quorum):
         problem = f"the regions have different histories ({group_failures(forks)}); {REJOIN}"
-        advice, status = "", console.BAD_DATA
+        advice, status = "", terminal.BAD_DATA
     elif unread is not None and last.version > current.version:
         problem = f"another region may have another version {current.version + 1}: {unread}"
         advice = (
             "; then repeat this command. If you are sure that nobody publishes a trust document in "
             "that region, use --force"
         )
-        status = console.UNAVAILABLE
+        status = terminal.UNAVAILABLE
     else:
         return
     if not force:
         raise CliError(f"trust publish: nothing was published, because {problem}{advice}", status)
-    console.print_text(f"warning: {problem}", err=True)
+    terminal.print_text(f"warning: {problem}", err=True)

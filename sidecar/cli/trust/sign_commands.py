@@ -11,7 +11,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from sidecar import atomic_file, clock
+from sidecar import terminal
 from sidecar.authority.peer_repair import repair_peers
 from sidecar.authority.signing import peer_objects, trust_draft
 from sidecar.authority.signing.trust_draft import Draft
@@ -25,8 +25,7 @@ from sidecar.cli.options.peer_options import (
     peer_options,
     show_acks,
 )
-from sidecar.cli.output import console, questions, trust_document
-from sidecar.cli.output.console import CliError
+from sidecar.cli.output import questions, trust_document
 from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.cli.trust import (
     document_files,
@@ -43,10 +42,12 @@ from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import Signer
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK, CeremonyError, advise
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host import atomic_file, clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK, CeremonyError, advise
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import CliError
 
 SIGN_EXAMPLE = """\b
 Example:
@@ -96,10 +97,10 @@ def sign(
     draft sets how many of its own root keys must sign.
     """
     if not keys and not copies:
-        raise CliError("trust sign: no signature to add; use --key or --merge", console.USAGE)
+        raise CliError("trust sign: no signature to add; use --key or --merge", terminal.USAGE)
     if previous is None and config is None:
         hint = "use --previous trust.json or --config authority.yaml"
-        raise CliError(f"trust sign: no trust document specified; {hint}", console.USAGE)
+        raise CliError(f"trust sign: no trust document specified; {hint}", terminal.USAGE)
     target = PeerOptions(previous, config, peers).resolve() if config or peers else None
     draft, now = read_draft(file), clock.now().wall
     try:
@@ -110,16 +111,16 @@ def sign(
         shown = old_readers.check(shown, target, [shown.change.after], force=force)
         if output != "json":
             trust_document.print_changes(current.body, draft.body)
-            console.print_text()
+            terminal.print_text()
         shown.confirm("Sign", yes=yes or not keys)
         draft = trust_draft.sign(current, draft, signers, now)
         sides = trust_draft.tallies(current, draft, now)
     except CeremonyError as error:
-        raise CliError(f"trust sign: {file}: {error}", console.BAD_DATA) from None
+        raise CliError(f"trust sign: {file}: {error}", terminal.BAD_DATA) from None
     atomic_file.replace(file, draft.raw, document_files.MODE)
     missing = sum(side.missing for side in sides)
     if output == "json":
-        console.print_json(
+        terminal.print_json(
             {
                 "draft": str(file),
                 "version": draft.body.version,
@@ -130,14 +131,14 @@ def sign(
             }
         )
         return
-    console.print_text(f"signed: version {draft.body.version}, {draft.sha256}")
+    terminal.print_text(f"signed: version {draft.body.version}, {draft.sha256}")
     trust_document.print_tallies(sides, current.body, draft.body)
     trust_option = ("--trust", previous) if peers else ()
     command = next_steps.publish_command(file, *trust_option, has_peers=target is not None)
     send = f"next: send {file} to the holders of the keys that may still sign"
     lost = "If too many of these keys are lost, see: epochgate explain root-keys-lost"
-    console.print_text("", *((send, lost) if missing else (f"complete. next: {command}",)))
-    console.print_text(
+    terminal.print_text("", *((send, lost) if missing else (f"complete. next: {command}",)))
+    terminal.print_text(
         f"Nothing is in force yet. To discard the draft, delete each copy of {file}."
     )
 
@@ -162,7 +163,7 @@ def _merge(current: Trust, draft: Draft, copies: Sequence[Path], now: WallMs) ->
     for copy in copies:
         draft, left_out = trust_draft.merge(current, draft, read_draft(copy), now)
         for key in left_out:
-            console.print_text(
+            terminal.print_text(
                 f"warning: the signature of key {key[:16]} is not valid and was left out", err=True
             )
     return draft
@@ -212,14 +213,14 @@ def publish(
     try:
         known, read = target.run(lambda p: fleet_view.read_chain_and_results(p, target.trust))
     except CeremonyError as error:
-        raise CliError(f"trust publish: {error}", console.BAD_DATA) from None
+        raise CliError(f"trust publish: {error}", terminal.BAD_DATA) from None
     chain = _open_files(known, files, clock.now().wall)
     if chain[0] is known[0] and not target.run(lambda p: fleet_view.is_published(p, known[0])):
         raise CliError(
             f"trust publish: the trust file already has version {known[0].version}, but no peer "
             "that answers has it; give the previous version with --trust, so that the change can "
             "be checked",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )
     current, last = known[-1], chain[-1]
     is_new = last.version > current.version
@@ -230,17 +231,17 @@ def publish(
         shown = old_readers.check(shown, target, chain, force=force)
         shown.confirm("Publish", yes=yes)
     else:
-        console.print_text(f"note: version {current.version} is already in force", err=True)
+        terminal.print_text(f"note: version {current.version} is already in force", err=True)
     before = [one for one in known if one.version < chain[0].version][-1:]
     _deliver(target, chain, before, shown, files, output=output)
     if update is None:
         update = _is_from_context("trust_file" if options.trust_file else "config")
     if target.trust.version < last.version >= current.version:
         line = _update_file(options, target.trust, shown.change, files[-1], update=update)
-        console.print_text(line, err=output == "json")
+        terminal.print_text(line, err=output == "json")
     if output != "json" and before:
         steps = (*next_steps.finish_rotation(before[0], last), *next_steps.undo(before[0], last))
-        console.print_text(*steps)
+        terminal.print_text(*steps)
 
 
 def _deliver(
@@ -280,7 +281,7 @@ def _deliver(
         raise CliError(
             f"trust {last.version}: {acks} of {need} needed peers stored it; {advise(results)}; "
             "then repeat this command",
-            console.UNAVAILABLE,
+            terminal.UNAVAILABLE,
         )
 
 
@@ -298,7 +299,7 @@ def _open_files(known: Sequence[Trust], files: Sequence[Path], now: WallMs) -> l
                 known[0] if is_local else trust_draft.open_complete(before, draft.raw, now)
             )
         except (CeremonyError, ProtocolError) as error:
-            raise CliError(f"trust publish: {file}: {error}", console.BAD_DATA) from None
+            raise CliError(f"trust publish: {file}: {error}", terminal.BAD_DATA) from None
     return chain
 
 
@@ -309,7 +310,7 @@ def _check_unexpired(document: Trust, change: effects.Change, file: Path) -> Non
         raise CliError(
             f"trust publish: {file}: expired at {expired}, so no sidecar would run under it; "
             "delete it, and make a valid one: epochgate trust renew --expires 365d",
-            console.BAD_DATA,
+            terminal.BAD_DATA,
         )
 
 

@@ -4,11 +4,11 @@ import re
 
 import msgspec
 
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.config import units
+from sidecar import terminal
 from sidecar.core.canonical import Name
 from sidecar.core.objects.trust import Limits, Quorum
+from sidecar.runtime.config import units
+from sidecar.terminal import CliError
 
 _LIMIT_RANGES = {
     "ttl_max_ms": "--ttl-max: must be from 100ms to 24h",
@@ -30,7 +30,7 @@ def check_domain(name: str) -> None:
         raise CliError(
             f"--domain {name!r}: a domain has at most 63 lower-case letters, digits, dots, hyphens "
             f"and underscores, and begins with a letter or digit; try --domain {similar}",
-            console.USAGE,
+            terminal.USAGE,
         ) from None
 
 
@@ -39,7 +39,7 @@ def choose_quorum(
     read: int | None,
     write: int | None,
     before: tuple[int, int] = (2, 2),
-    exit_code: int = console.USAGE,
+    exit_code: int = terminal.USAGE,
 ) -> Quorum:
     """Return the quorum for --peers, --read-quorum and --write-quorum.
 
@@ -69,7 +69,7 @@ def choose_quorum(
     )
 
 
-def check_limits(limits: Limits, exit_code: int = console.USAGE) -> Limits:
+def check_limits(limits: Limits, exit_code: int = terminal.USAGE) -> Limits:
     """Return the limits if each is within its range.
 
     Raises:
@@ -91,4 +91,4 @@ def parse_drift(text: str) -> int:
     try:
         return units.ppm(text)
     except ValueError as error:
-        raise CliError(f"--drift {text}: {error}", console.USAGE) from None
+        raise CliError(f"--drift {text}: {error}", terminal.USAGE) from None

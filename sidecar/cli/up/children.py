@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import IO, BinaryIO
 
-from sidecar import clock
-from sidecar.cli.local_fleet.processes import Process, describe_end
-from sidecar.cli.output.console import UNAVAILABLE, CliError, print_text
-from sidecar.config.roles.console import SOCKET_VARIABLE
 from sidecar.core.instant import BootNs, boot_after, ms_until
+from sidecar.deployment.local_fleet.processes import Process, describe_end
+from sidecar.runtime.config.roles.console import SOCKET_VARIABLE
+from sidecar.runtime.host import clock
+from sidecar.terminal import UNAVAILABLE, CliError, print_text
 
 RESTARTS_MAX = 5  # in a row
 FIRST_PAUSE_MS = 250  # doubles with each restart in a row

@@ -6,18 +6,12 @@ from pathlib import Path
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.folder import Settings
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.manifests import loader
+from sidecar.cli.options import option_values
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output import console
-from sidecar.cli.output.console import UNAVAILABLE, USAGE, CliError
 from sidecar.cli.output.next_command import CONTEXT_OPTION
-from sidecar.cli.scaffold import keys, option_values
-from sidecar.cli.scaffold.models import servers
-from sidecar.cli.scaffold.models.servers import NO_ANSWER
-from sidecar.cli.scaffold.policies import READY_MADE, ROUTES_FILE
 from sidecar.cli.up import (
     audit_pruning,
     children,
@@ -32,10 +26,17 @@ from sidecar.cli.up import (
 )
 from sidecar.cli.up.gate import Gate
 from sidecar.cli.up.record import Record
-from sidecar.config import units
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.rules import routes
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.scaffold import keys
+from sidecar.deployment.scaffold.models import servers
+from sidecar.deployment.scaffold.models.servers import NO_ANSWER
+from sidecar.deployment.scaffold.policies import READY_MADE, ROUTES_FILE
+from sidecar.policy.manifests import loader
+from sidecar.runtime.config import units
+from sidecar.runtime.config.traffic import Address
+from sidecar.terminal import UNAVAILABLE, USAGE, CliError
 
 SETTINGS = Settings(gate_files.AUTHORITY_FILE, gate_files.SIDECAR_FILE, keys.FOLDER)
 
@@ -95,7 +96,7 @@ def up(
         trust = load_trust(folder / keys.TRUST_FILE)
         gate_files.configure(folder, trust, urls, listen)
         if note := audit_pruning.enable_for_earlier_gate(folder, trust.domain):
-            console.print_text(f"note: {note}", err=True)
+            terminal.print_text(f"note: {note}", err=True)
         is_recognised = policy is None and (last.is_recognised if last.policy else bool(found))
         # With --policy, this policy also replaces one that the user has issued in the meantime.
         signed = ("", last.signed[1]) if policy and last.signed else last.signed
@@ -105,7 +106,7 @@ def up(
         now.save(folder)
         with contextlib.suppress(KeyboardInterrupt):
             _run(folder, now, server, found, has_listened=has_listened)
-    console.print_text("", f"The gate has ended. Its keys and state are kept in {folder}.")
+    terminal.print_text("", f"The gate has ended. Its keys and state are kept in {folder}.")
 
 
 def _run(
@@ -119,9 +120,9 @@ def _run(
         models = service_watch.read_models(reader, found, now.policy)
         route_models.update_file(folder, now, models, reader.declared)
     if note := policy_choice.note_on_earlier_copy(folder, now, files[0]):
-        console.print_text(f"note: {note}", err=True)
+        terminal.print_text(f"note: {note}", err=True)
     embedded = "" if server is None else "the peers, "
-    console.print_text(f"Starting {embedded}an authority and a sidecar ...", err=True)
+    terminal.print_text(f"Starting {embedded}an authority and a sidecar ...", err=True)
     with children.supervised(folder / "logs") as started:
         gate = Gate(folder, now, started)
         if server is not None:
@@ -160,7 +161,7 @@ def _find_folder() -> Path:
     folder = context_folder.shorten(found or Path(context_folder.NAME))
     context_folder.require_private(folder)
     if (folder / context_folder.FILE).exists():
-        console.print_text(f"context: {folder.resolve()}", err=True)
+        terminal.print_text(f"context: {folder.resolve()}", err=True)
         if context_folder.read(folder).settings.authority != SETTINGS.authority:
             raise CliError(
                 f"up: {folder} belongs to a deployment that `epochgate up` did not create; run the "
@@ -192,7 +193,7 @@ def _find_service(
     if not has_policy:
         advice = "start your service first, or add --policy to start the gate without it"
         raise CliError(f"up: {problem}; {advice}", UNAVAILABLE)
-    console.print_text(f"warning: {problem}; clients get status 502 until it starts", err=True)
+    terminal.print_text(f"warning: {problem}; clients get status 502 until it starts", err=True)
     return candidates[0], None, False
 
 

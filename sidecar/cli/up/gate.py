@@ -8,27 +8,27 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.cli.context import folder as context_folder
 from sidecar.cli.context.values import Values
-from sidecar.cli.http_client import local_url
-from sidecar.cli.local_fleet import processes
 from sidecar.cli.options.peer_options import PeerOptions, load_keys
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import accounts
 from sidecar.cli.status import fetch_state
 from sidecar.cli.up import gate_epoch, report
 from sidecar.cli.up.children import Children
 from sidecar.cli.up.gate_epoch import GateEpoch
 from sidecar.cli.up.gate_files import AUTHORITY_FILE, PEER_FILE, SIDECAR_FILE
 from sidecar.cli.up.record import Record
-from sidecar.config import read
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.instant import boot_after, ms_until
-from sidecar.signer import Signer
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.deployment.http_client import local_url
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.config import read
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.terminal import CliError
 
 OPEN_MS = 20_000  # after this time, the command reports why the gate is still closed
 WATCH_S = 0.25
@@ -90,7 +90,7 @@ class Gate:
             current = self._target.run(job)
         except CeremonyError as error:
             self._children.check_running()
-            raise CliError(f"up: {error}", console.BAD_DATA) from None
+            raise CliError(f"up: {error}", terminal.BAD_DATA) from None
         self._remember(current, (canonical.digest(files[0]), canonical.digest(refreshed_routes)))
         deadline = boot_after(clock.now().boot, OPEN_MS)
 
@@ -142,11 +142,11 @@ class Gate:
                 if (state := self._read_state()) is None:
                     shown = ""  # the user then sees when the sidecar is back
                 elif (line := report.describe_state(state)) != shown:
-                    console.print_text(shown := line)
+                    terminal.print_text(shown := line)
                 if state is not None:
                     on_state(state)
                 for warning in report.new_warnings(log):
-                    console.print_text(warning, err=True)
+                    terminal.print_text(warning, err=True)
                 time.sleep(WATCH_S)
 
     def _epoch_keys(self) -> Sequence[Signer]:

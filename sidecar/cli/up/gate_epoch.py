@@ -14,10 +14,10 @@ from sidecar.cli.epoch.newest import NewestEpoch, find_newest
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
-from sidecar.signer import Signer
-from sidecar.sync import peer_failures
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host.signer import Signer
+from sidecar.runtime.sync import peer_failures
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 RESTORE_S = 20
 POLL_S = 0.1

@@ -14,18 +14,18 @@ from typing import Any
 
 import yaml
 
-from sidecar import atomic_file, bounded_read, saved_text
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.output.console import CONFIGURATION, UNAVAILABLE, USAGE, CliError
-from sidecar.cli.scaffold import accounts, keys, specs
-from sidecar.cli.scaffold.specs import HOST, INBOUND
 from sidecar.cli.up.record import start_over
-from sidecar.config import read
-from sidecar.config.as_written import yaml_limits
-from sidecar.config.keys import AUTHORITY, SIDECAR
-from sidecar.config.traffic import Address
 from sidecar.core.objects.trust import Trust
-from sidecar.randomness import fresh_bytes
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.scaffold import accounts, keys, specs
+from sidecar.deployment.scaffold.specs import HOST, INBOUND
+from sidecar.runtime.config import read
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.config.keys import AUTHORITY, SIDECAR
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import atomic_file, bounded_read, saved_text
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.terminal import CONFIGURATION, UNAVAILABLE, USAGE, CliError
 
 AUTHORITY_FILE, SIDECAR_FILE, PEER_FILE = "authority.yaml", "sidecar.yaml", "peer.conf"
 EMBEDDED_PEERS = 3
@@ -138,7 +138,9 @@ def _earlier_addresses(folder: Path) -> tuple[Address | None, tuple[int, ...]]:
     authority = read.read_authority(folder / AUTHORITY_FILE, {}, files=False).config
     listeners = (sidecar.status, authority.status, authority.public or Address(HOST, 0))
     ports = (*(one.port for one in listeners), *(peer.port for peer in authority.peers))
-    return sidecar.proxy.inbound if isinstance(sidecar.proxy.inbound, Address) else None, ports
+    return sidecar.gate.proxy.inbound if isinstance(
+        sidecar.gate.proxy.inbound, Address
+    ) else None, ports
 
 
 def _choose_inbound(fixed: Address | None) -> Address:

@@ -5,17 +5,19 @@ from pathlib import Path
 
 from msgspec import UNSET
 
-from sidecar import bounded_read, saved_text
-from sidecar.cli.manifests import loader
-from sidecar.cli.output import console, questions
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import option_values, policies
-from sidecar.cli.scaffold.policies import ANY_SERVICE, POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar import terminal
+from sidecar.cli.options import option_values
+from sidecar.cli.output import questions
 from sidecar.cli.up.record import Record
-from sidecar.config import units
 from sidecar.core import canonical
 from sidecar.core.rules.policy import MAX_BYTES as POLICY_MAX_BYTES
 from sidecar.core.rules.policy_body import PolicyBody
+from sidecar.deployment.scaffold import policies
+from sidecar.deployment.scaffold.policies import ANY_SERVICE, POLICY_FILE, READY_MADE, ROUTES_FILE
+from sidecar.policy.manifests import loader
+from sidecar.runtime.config import units
+from sidecar.runtime.host import bounded_read, saved_text
+from sidecar.terminal import CliError
 
 _NAMES = ", ".join(READY_MADE)
 
@@ -37,14 +39,14 @@ def choose(folder: Path, record: Record, wanted: str | None, found: str | None) 
     if record.policy in READY_MADE and found not in (None, record.policy):
         if record.is_recognised and not _edited_files(folder, record):
             return found or record.policy
-        console.print_text(
+        terminal.print_text(
             f"note: your policy stays; to replace it by the one that fits this service, add "
             f"--policy {found}", err=True,
         )  # fmt: skip
     if chosen := record.policy or found:
         return chosen
     if questions.can_ask():
-        console.print_text(
+        terminal.print_text(
             f"The service was not recognised. The policy {ANY_SERVICE} permits all requests.",
             err=True,
         )
@@ -52,7 +54,7 @@ def choose(folder: Path, record: Record, wanted: str | None, found: str | None) 
     raise CliError(
         f"up: the service was not recognised; add --policy with your own file or one of {_NAMES} "
         f"({ANY_SERVICE} permits all requests)",
-        console.USAGE,
+        terminal.USAGE,
     )
 
 
@@ -123,7 +125,9 @@ def _resolve(wanted: str) -> str:
     if wanted.lower() in READY_MADE:
         return wanted.lower()
     if not Path(wanted).is_file():
-        raise CliError(f"--policy: {wanted!r} is neither a file nor one of {_NAMES}", console.USAGE)
+        raise CliError(
+            f"--policy: {wanted!r} is neither a file nor one of {_NAMES}", terminal.USAGE
+        )
     loader.load(Path(wanted), loader.POLICY)
     return str(Path(wanted).resolve())
 
@@ -145,11 +149,11 @@ def _edited_files(folder: Path, record: Record) -> set[str]:
 def _keep_copy(file: Path) -> None:
     copies = (file.with_suffix(f".old-{number}.yaml") for number in itertools.count(1))
     copy = file.rename(next(one for one in copies if not one.exists()))
-    console.print_text(f"note: the previous {file.name} is now {copy}", err=True)
+    terminal.print_text(f"note: the previous {file.name} is now {copy}", err=True)
 
 
 def _read(file: Path) -> str:
     try:
         return saved_text.decode(bounded_read.MANIFEST.read(file))
     except ValueError as error:
-        raise CliError(f"{file}: {error}", console.CONFIGURATION) from None
+        raise CliError(f"{file}: {error}", terminal.CONFIGURATION) from None

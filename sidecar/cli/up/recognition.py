@@ -3,9 +3,9 @@
 from concurrent.futures import ThreadPoolExecutor
 from http import HTTPStatus
 
-from sidecar.cli.scaffold.policies import MCP_HEADERS, MCP_INITIALIZE
-from sidecar.cli.scaffold.probe import send
-from sidecar.config.traffic import Address
+from sidecar.deployment.scaffold.policies import MCP_HEADERS, MCP_INITIALIZE
+from sidecar.deployment.scaffold.probe import send
+from sidecar.runtime.config.traffic import Address
 
 # Some servers answer all paths alike. A status counts only if it differs from that of this path.
 _NO_SUCH_PATH = "/epochgate-probe"

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import atomic_file, bounded_read, saved_text
-from sidecar.cli.output.console import CONFIGURATION, CliError
-from sidecar.cli.scaffold.models import route_text
-from sidecar.cli.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.models import route_text
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.runtime.host import atomic_file, bounded_read, saved_text
+from sidecar.terminal import CONFIGURATION, CliError
 
 FILE = "up.json"
 

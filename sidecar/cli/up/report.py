@@ -8,12 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, BinaryIO
 
+from sidecar import terminal
 from sidecar.cli.bench.workload import CHAT_PATH
-from sidecar.cli.check.finding import list_names
-from sidecar.cli.output import console
 from sidecar.cli.output.next_command import format_command
 from sidecar.cli.output.trust_document import format_time
-from sidecar.cli.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
 from sidecar.cli.up import audit_pruning
 from sidecar.cli.up.gate_epoch import GateEpoch
 from sidecar.core import canonical
@@ -21,6 +19,8 @@ from sidecar.core.reason import BY_CODE
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RuleBody
 from sidecar.core.rules.rule import names_websocket
+from sidecar.deployment.finding import list_names
+from sidecar.deployment.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
 
 RULES_SHOWN = 12
 # The state of the gate shows the first three. The others are normal on a developer's machine.
@@ -64,7 +64,7 @@ def print_summary(
     observes = current.plan.enforcement == "observe" or policy.parse(current.plan.policy).observes
     origin = "signed now" if current.is_new else "kept from the last start"
     ends = format_time(current.epoch.predicate.not_after)
-    console.print_text()
+    terminal.print_text()
     _print_row("Gate", f"{url} (give this address to your clients)")
     _print_row("Service", service.text)
     if service.models:
@@ -85,7 +85,7 @@ def print_summary(
         _print_row("Console", f"{console_url} (open it in your browser)")
     _print_row("Audit log", audit_pruning.describe(folder))
     _print_row("Files", f"{folder} (keys, audit log and the logs of all processes)")
-    console.print_text(
+    terminal.print_text(
         "", "Try these in another terminal, in this folder:",
         f"  {_example(body.name, permits).request(url)}",
         f"  {format_command('halt', '--reason', 'test', repeat=())}",
@@ -170,4 +170,4 @@ def _print_row(label: str, *texts: str) -> None:
         width, subsequent_indent="  ", break_long_words=False, break_on_hyphens=False
     )
     for index, line in enumerate(line for text in texts for line in wrapper.wrap(text)):
-        console.print_text(f"  {'' if index else label:<{_LABEL}}{line}")
+        terminal.print_text(f"  {'' if index else label:<{_LABEL}}{line}")

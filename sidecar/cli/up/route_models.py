@@ -2,10 +2,6 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file
-from sidecar.cli.scaffold.models.model_list import ModelList
-from sidecar.cli.scaffold.models.servers import NO_ANSWER
-from sidecar.cli.scaffold.policies import ROUTES_FILE
 from sidecar.cli.up import policy_choice
 from sidecar.cli.up.record import Record
 from sidecar.core import canonical
@@ -13,6 +9,10 @@ from sidecar.core.request.model_names import Spelling
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
 from sidecar.core.rules.served_models import ServedModelBody, ServedModels
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.models.servers import NO_ANSWER
+from sidecar.deployment.scaffold.policies import ROUTES_FILE
+from sidecar.runtime.host import atomic_file
 
 _Listed = tuple[tuple[ServedModelBody, ...], bool]  # the models, and whether it is `onlyModel`
 _SPELLING = Spelling(ignores_case=True, suffixes=(b":latest",))  # halts ignore at least these

@@ -10,22 +10,22 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.manifests import loader
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold.models.inquiry import NoAnswerError
-from sidecar.cli.scaffold.models.model_list import ModelList
-from sidecar.cli.scaffold.models.servers import NO_ANSWER, ModelReader
-from sidecar.cli.scaffold.policies import ROUTES_FILE
+from sidecar import terminal
 from sidecar.cli.up import discovery_check, policy_choice, recognition, route_models
 from sidecar.cli.up.gate import Gate
 from sidecar.cli.up.record import Record
-from sidecar.config import units
-from sidecar.config.traffic import Address
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import routes
-from sidecar.sync.peer_failures import CeremonyError
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.scaffold.models.inquiry import NoAnswerError
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.models.servers import NO_ANSWER, ModelReader
+from sidecar.deployment.scaffold.policies import ROUTES_FILE
+from sidecar.policy.manifests import loader
+from sidecar.runtime.config import units
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.terminal import CliError
 
 POLL_S = 10  # each request adds a line to the log of the service
 RETRY_S = 1  # while the service does not answer
@@ -65,7 +65,7 @@ class ServiceWatch:
         service = units.address(self._record.service)
         if has_listened:
             for warning in self._discovery_warnings(service, found):
-                console.print_text(warning, err=True)
+                terminal.print_text(warning, err=True)
         self._warn_if_outdated()
         threading.Thread(
             target=lambda: self._follow(service, found, has_listened=has_listened), daemon=True
@@ -79,7 +79,7 @@ class ServiceWatch:
         self._halted = halted
         while not self._news.empty():
             if isinstance(news := self._news.get(), str):
-                console.print_text(news, err=True)
+                terminal.print_text(news, err=True)
             elif self._reader is not None:
                 self._on_models(news, self._reader.declared)
 
@@ -117,13 +117,13 @@ class ServiceWatch:
         except (CeremonyError, CliError, OSError) as error:
             if (failure := str(error)) != self._failure:
                 problem = "the models of the service have changed, but no epoch could be signed"
-                console.print_text(f"warning: {problem}: {failure}", err=True)
+                terminal.print_text(f"warning: {problem}: {failure}", err=True)
             self._failure = failure or "failed"
             return
         self._shown, self._failure = found, ""
         if seq or found != NO_ANSWER:
             text = route_models.describe(self._gate.signed_routes, self._record, found, declared)
-            console.print_text(f"Models: {text}" + (f" (epoch {seq})" if seq else ""))
+            terminal.print_text(f"Models: {text}" + (f" (epoch {seq})" if seq else ""))
         self._warn_if_outdated()
 
     def _sign(self, found: ModelList, declared: ModelBody) -> int | None:
@@ -136,4 +136,4 @@ class ServiceWatch:
     def _warn_if_outdated(self) -> None:
         signed, service = self._gate.signed_routes, self._record.service
         if warning := route_models.check(self._folder, signed, service, self._shown):
-            console.print_text(warning, err=True)
+            terminal.print_text(warning, err=True)

@@ -5,16 +5,16 @@ import os
 import socket
 from pathlib import Path
 
-from sidecar.cli.http_client import local_url
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.output import console
-from sidecar.cli.scaffold import accounts, specs
+from sidecar import terminal
 from sidecar.cli.up.children import Children
 from sidecar.cli.up.gate_files import AUTHORITY_FILE, SIDECAR_FILE, read_spec
-from sidecar.config import read
-from sidecar.config.problem import ConfigError
-from sidecar.config.roles.console import CONSOLE, DEFAULT_ADDRESS
-from sidecar.config.traffic import Address
+from sidecar.deployment.http_client import local_url
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import accounts, specs
+from sidecar.runtime.config import read
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.roles.console import CONSOLE, DEFAULT_ADDRESS
+from sidecar.runtime.config.traffic import Address
 
 FILE = "console.yaml"
 
@@ -40,7 +40,7 @@ def start(folder: Path, children: Children, service: Address) -> str | None:
             children.start_console(file, listener)
     except (ConfigError, OSError) as error:
         why = "; ".join(map(str, error.problems)) if isinstance(error, ConfigError) else error
-        console.print_text(f"warning: the gate runs without a console: {why}", err=True)
+        terminal.print_text(f"warning: the gate runs without a console: {why}", err=True)
         return None
     url = local_url(address)
     return url.replace("http:", "https:", 1) if earlier and earlier.tls else url

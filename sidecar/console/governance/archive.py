@@ -22,9 +22,9 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.enforcement import UNKNOWN, Enforcement, of_epoch
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.peer_reads import PeerLike
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.peer_reads import PeerLike
 
 DAMAGED = 502  # the status if the peers have other bytes than the digest names
 

@@ -19,7 +19,7 @@ from sidecar.core.objects import services
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy_body, profile, routes
-from sidecar.explain.policy.differences import Change
+from sidecar.policy.diff.differences import Change
 
 Item = dict[str, object]
 

@@ -17,7 +17,7 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.sync.peer_reads import READ_MAX_BYTES, PeerLike
+from sidecar.runtime.sync.peer_reads import READ_MAX_BYTES, PeerLike
 
 _Object = tuple[str, bytes]  # its kind and its unverified bytes
 

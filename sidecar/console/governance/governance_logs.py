@@ -21,7 +21,7 @@ from sidecar.core.log import record, tiles
 from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.trust import LogHead, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.sync.witness_client import open_session
+from sidecar.runtime.sync.witness_client import open_session
 
 TIMEOUT_S = 5
 

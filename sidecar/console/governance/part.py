@@ -14,8 +14,8 @@ from sidecar.console.server.context import Context, Part
 from sidecar.console.server.events import Topic
 from sidecar.core import canonical, expiry
 from sidecar.core.reason import ProtocolError
-from sidecar.explain.policy.effect import combine
-from sidecar.explain.policy.epoch_differences import compare_epochs
+from sidecar.policy.diff.effect import combine
+from sidecar.policy.diff.epoch_differences import compare_epochs
 
 EPOCHS_MAX = 200  # in one answer
 PAGE_SIZE = 10  # lines on one page of the history

@@ -3,11 +3,11 @@
 import re
 
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view.instances import UNKNOWN
 from sidecar.console.health.census import UNEXPLAINED
 from sidecar.core.reason import BY_CODE
 from sidecar.explain import catalog
 from sidecar.explain.advice import ADVICE
-from sidecar.fleet_view.instances import UNKNOWN
 
 _RUNBOOKS = {SILENT: "silent-sidecar", UNEXPLAINED: "closed-sidecar"}
 _FLEET = "epochgate status --fleet"

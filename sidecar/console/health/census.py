@@ -9,13 +9,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view import problems
+from sidecar.authority.fleet_view.instances import CONFIRM_MAX_MS, UNKNOWN, Instance
 from sidecar.console.health.monitor import Observation
 from sidecar.console.health.sightings import Kind, Sighting
 from sidecar.core.decision.partial_halts import halt_reason
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.objects.halt import Order, OrderSet
-from sidecar.fleet_view import problems
-from sidecar.fleet_view.instances import CONFIRM_MAX_MS, UNKNOWN, Instance
 
 UNEXPLAINED = "closed"  # the cause of a closed gate whose report names no reason
 

@@ -3,10 +3,10 @@
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from sidecar.authority.fleet_view.instances import Instance
 from sidecar.console.peer_view import View
 from sidecar.console.peers import PeerStatus
 from sidecar.core.lease.authority_watch import BEHIND_INTERVALS, SHORT, AuthorityWatch
-from sidecar.fleet_view.instances import Instance
 
 BEHIND_MIN_MS = 1_000  # the console reads the peers at different times
 OTHER_PEERS_MAX = 8  # that only the sidecars name

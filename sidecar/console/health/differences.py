@@ -4,8 +4,8 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
+from sidecar.authority.fleet_view.instances import Instance
 from sidecar.core import canonical
-from sidecar.fleet_view.instances import Instance
 
 TEXT_MAX = 40  # characters of a version
 DIGITS = 12  # of a digest

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar.authority.fleet import FleetReader
-from sidecar.clock import Clock
+from sidecar.authority.fleet_view.authorities import beats_read
 from sidecar.console.health.history import History, sample
 from sidecar.console.health.reading import Reading, Replies, read_reports
 from sidecar.console.health.sightings import Sighting, Tracker
@@ -18,7 +18,7 @@ from sidecar.console.peers import PERIOD_S, PeerWatcher
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.lease.authority_watch import AuthorityWatch, Beats
 from sidecar.core.objects.trust import Role
-from sidecar.fleet_view.authorities import beats_read
+from sidecar.runtime.host.clock import Clock
 
 READ_TIMEOUT_MS = 5_000  # the reports of a large fleet take several megabytes
 SEARCH_MS = 500  # a longer search for new instances continues in the next read

@@ -8,9 +8,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from sidecar.authority.fleet import SILENT, FleetReader
+from sidecar.authority.fleet_view.instances import CONFIRM_MAX_MS, UNKNOWN, FleetWatch, Instance
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.issuer.fleet import Member
-from sidecar.fleet_view.instances import CONFIRM_MAX_MS, UNKNOWN, FleetWatch, Instance
 
 ENTRY_WAIT_MS = 1_200  # more than two rounds of a sidecar by default
 

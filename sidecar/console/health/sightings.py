@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from typing import Literal
 
 from sidecar.authority.fleet import SILENT
+from sidecar.authority.fleet_view.instances import UNKNOWN, Instance
 from sidecar.core.decision import report_counters
 from sidecar.core.instant import Now
 from sidecar.core.issuer.fleet import INSTANCES_MAX
-from sidecar.fleet_view.instances import UNKNOWN, Instance
 
 DEPARTED_KEEP_MS = 15 * 60_000
 

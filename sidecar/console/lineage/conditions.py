@@ -8,10 +8,10 @@ import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from sidecar.config import units
 from sidecar.console.lineage.copies import DECISION_ID
 from sidecar.console.server.answers import SAFE_INTEGER_MAX, ApiError
 from sidecar.core.reason import BY_CODE
+from sidecar.runtime.config import units
 
 Conditions = dict[str, str | int]
 

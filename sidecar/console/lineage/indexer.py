@@ -17,11 +17,11 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import clock
 from sidecar.console.lineage import database, log_folders
 from sidecar.console.lineage.database import DamagedIndexError
 from sidecar.console.lineage.status import Status
 from sidecar.console.lineage.updater import Updater
+from sidecar.runtime.host import clock
 
 COMMIT_PERIOD_S = 0.5
 PAUSE_S = 0.25  # between two looks at the folders

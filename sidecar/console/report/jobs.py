@@ -14,14 +14,14 @@ from typing import BinaryIO
 
 import msgspec
 
-from sidecar import randomness
 from sidecar.audit_report import wording
 from sidecar.audit_report.request import Request
 from sidecar.console import child_process
 from sidecar.console.report.messages import USE_COMMAND, Status, Task
 from sidecar.console.server.answers import ApiError
 from sidecar.console.server.context import Context
-from sidecar.telemetry import logs
+from sidecar.runtime.host import randomness
+from sidecar.runtime.telemetry import logs
 
 RUN_MAX_S = 900
 KEEP_S = 600

@@ -14,13 +14,13 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar import clock
 from sidecar.audit.format import log_folders
 from sidecar.audit_report import wording
 from sidecar.audit_report.make import Inputs, make
 from sidecar.audit_report.request import Progress, ReportError
 from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.console.report.messages import USE_COMMAND, Status, Task
+from sidecar.runtime.host import clock
 
 LOGS_MAX_BYTES = 8 * 10**9
 # A sidecar on the same disk closes its gate when the disk is full.

@@ -17,8 +17,8 @@ from ipaddress import ip_address
 
 from aiohttp import web
 
-from sidecar.clock import Clock
-from sidecar.config.roles.console import ConsoleConfig, is_loopback
+from sidecar.runtime.config.roles.console import ConsoleConfig, is_loopback
+from sidecar.runtime.host.clock import Clock
 
 SESSION_S = 12 * 3600
 

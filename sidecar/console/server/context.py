@@ -9,16 +9,16 @@ from traceback import format_exception
 
 from aiohttp import web
 
-from sidecar.clock import Clock
-from sidecar.config.roles.console import ConsoleConfig
 from sidecar.console.authorities import AuthorityWatcher
 from sidecar.console.peers import PeerWatcher
 from sidecar.console.server.events import Events, Topic
 from sidecar.console.server.hidden import Hidden
 from sidecar.console.server.work import Work
 from sidecar.core.objects.trust import Trust
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config.roles.console import ConsoleConfig
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from sidecar.console.server.answers import ApiError, json_answer
 from sidecar.console.server.connections import Connections
 from sidecar.console.server.context import Context
 from sidecar.console.server.headers import security_headers
-from sidecar.telemetry import logs
+from sidecar.runtime.telemetry import logs
 
 PROBES = ("/healthz", "/livez", "/readyz", "/metrics", "/v1/state")
 LOG_PERIOD_MS = 60_000

@@ -3,8 +3,8 @@
 from collections.abc import Callable, Iterator, Mapping
 
 from sidecar.console.peers import PeerWatcher
-from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
+from sidecar.runtime.telemetry import process_metrics
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
 
 _PREFIX = "epochgate_console_"
 

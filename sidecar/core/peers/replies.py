@@ -1,4 +1,4 @@
-"""What a peer can answer to one command of a batch (`Peer.run` in `sync/redis_client.py`).
+"""What a peer can answer to one command of a batch (`Peer.run` in `runtime/sync/redis_client.py`).
 
 Nothing here is verified. A peer can send any of these types in reply to any command.
 """

@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from functools import lru_cache
 
-from sidecar import escape
+from sidecar.core import escape
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.invocation import Invocation
 from sidecar.core.request.sources import TWO_MODELS, Sources

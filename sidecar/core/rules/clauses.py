@@ -20,7 +20,7 @@ from typing import TypeVar
 
 from msgspec import UNSET, UnsetType
 
-from sidecar import escape
+from sidecar.core import escape
 from sidecar.core.log.record import (
     AUTHZ_ANNOTATION,
     MODEL_ANNOTATION,

@@ -38,7 +38,7 @@ MAX_BYTES = 1024 * 1024
 EXEMPT_METHODS = frozenset({b"GET", b"HEAD"})
 
 # These headers cannot name a model, tenant or agent, because the proxy does not forward them
-# (`proxy/http1/header_names.py`) and the upstream therefore never sees them.
+# (`gate/proxy/http1/header_names.py`) and the upstream therefore never sees them.
 _NO_ATTRIBUTES = frozenset(
     {
         "connection", "content-length", "expect", "http2-settings", "keep-alive", "proxy", "te",

@@ -8,15 +8,15 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from sidecar.cli.conformance import runner
-from sidecar.cli.conformance.check import Check, Result
-from sidecar.cli.conformance.checks import all_checks
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import View
-from sidecar.cli.local_fleet.fleet import running
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
+from sidecar import terminal
+from sidecar.deployment.conformance import runner
+from sidecar.deployment.conformance.check import Check, Result
+from sidecar.deployment.conformance.checks import all_checks
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import View
+from sidecar.deployment.local_fleet.fleet import running
 from sidecar.explain.requirements import BY_ID, SECTIONS
+from sidecar.terminal import CliError
 
 _MS_PER_S = 1000
 
@@ -35,7 +35,7 @@ def choose(checks: Sequence[Check[Any]], only: Sequence[str]) -> list[Check[Any]
     for name in only:
         if name not in names:
             raise CliError(
-                f"--only {name!r}: no such item, section or check; --list shows all", console.USAGE
+                f"--only {name!r}: no such item, section or check; --list shows all", terminal.USAGE
             )
 
     def is_chosen(check: Check[Any]) -> bool:
@@ -69,7 +69,7 @@ def run(chosen: Sequence[Check[Any]], folder: Path | None, *, keep: bool) -> lis
     with _open_folder(folder, results, keep=keep) as place:
         deployment = Deployment(place)
         with running(deployment):
-            console.print_text(
+            terminal.print_text(
                 f"three peers, an authority, an upstream, two sidecars: {place}", err=True
             )
             deployment.prepare()
@@ -96,7 +96,7 @@ def _skip(check: Check[Any]) -> Result:
 def _print(result: Result, number: int, count: int, otherwise: str = "BROKEN") -> None:
     word = "ok" if result.held else otherwise
     spent_s = result.spent_ms / _MS_PER_S
-    console.print_text(
+    terminal.print_text(
         f"[{number}/{count}] {result.check} ({spent_s:.1f} s) {word}: {result.seen}", err=True
     )
 
@@ -113,6 +113,6 @@ def _open_folder(folder: Path | None, results: Sequence[Result], *, keep: bool) 
         is_needed = keep or folder is not None or not all(result.held for result in results)
     finally:
         if is_needed:
-            console.print_text(f"files are left in {place}", err=True)
+            terminal.print_text(f"files are left in {place}", err=True)
         else:
             shutil.rmtree(place, ignore_errors=True)

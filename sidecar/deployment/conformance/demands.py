@@ -11,11 +11,11 @@ from typing import Any
 
 import msgspec
 
-from sidecar.cli.conformance.deployment import DOMAIN, TIMING, Deployment
-from sidecar.cli.conformance.rogue_authority import RogueAuthority
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import PolicyRef, ProfileRef
 from sidecar.core.rules import profile
+from sidecar.deployment.conformance.deployment import DOMAIN, TIMING, Deployment
+from sidecar.deployment.conformance.rogue_authority import RogueAuthority
 
 JUST_MET: dict[str, Any] = {
     "_type": profile.TYPE,

@@ -12,17 +12,17 @@ from pathlib import Path
 
 import aiohttp
 
-from sidecar.cli.conformance.check import BrokenError, count_until, expect, settle
-from sidecar.cli.conformance.gate import WEIGHTS, Gate
-from sidecar.cli.conformance.rogue_authority import RogueAuthority
-from sidecar.cli.conformance.symptoms import until_open
-from sidecar.cli.conformance.view import PATIENCE_S, State, View
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Finished, Fleet
-from sidecar.cli.local_fleet.processes import HOST, paused
 from sidecar.core.objects.beat import BeatBody
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.request import parent_decision
+from sidecar.deployment.conformance.check import BrokenError, count_until, expect, settle
+from sidecar.deployment.conformance.gate import WEIGHTS, Gate
+from sidecar.deployment.conformance.rogue_authority import RogueAuthority
+from sidecar.deployment.conformance.symptoms import until_open
+from sidecar.deployment.conformance.view import PATIENCE_S, State, View
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Finished, Fleet
+from sidecar.deployment.local_fleet.processes import HOST, paused
 
 DOMAIN = "conformance"
 TIMING = Timing(ttl=1500, skew=100, interval=200, publish=100, poll=50, timeout=150)

@@ -6,10 +6,10 @@ import signal
 from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 
-from sidecar.cli.conformance.view import View
-from sidecar.cli.conformance.watched_disk import WatchedDisk
-from sidecar.cli.local_fleet.configuration import Spec, merge
-from sidecar.cli.local_fleet.sidecar import Sidecar
+from sidecar.deployment.conformance.view import View
+from sidecar.deployment.conformance.watched_disk import WatchedDisk
+from sidecar.deployment.local_fleet.configuration import Spec, merge
+from sidecar.deployment.local_fleet.sidecar import Sidecar
 
 WEIGHTS = b"weights of a model\n" * 64
 

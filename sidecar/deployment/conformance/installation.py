@@ -6,13 +6,14 @@ from collections.abc import Mapping
 import aiohttp
 import msgspec
 
-from sidecar import __version__, clock
-from sidecar.cli.conformance.runner import REQUEST_S
-from sidecar.cli.conformance.view import View
+from sidecar import __version__
 from sidecar.core.demands import Demand
 from sidecar.core.expiry import format_date
+from sidecar.deployment.conformance.runner import REQUEST_S
+from sidecar.deployment.conformance.view import View
 from sidecar.explain import requirement_results
 from sidecar.explain.requirement_results import Run
+from sidecar.runtime.host import clock
 
 
 class _Epoch(msgspec.Struct):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from sidecar.cli.conformance.check import Result
+from sidecar.deployment.conformance.check import Result
 from sidecar.explain.requirement_results import (
     BROKEN,
     GAP,

@@ -5,10 +5,10 @@ import contextlib
 from collections.abc import AsyncIterator, Sequence
 from typing import Any
 
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.local_fleet.processes import Process
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.deployment.local_fleet.processes import Process
 
 AUTHORITY = "authority-there"
 # Kinds of Redis keys that all regions share. Beats, reports and proofs stay in their region.

@@ -12,10 +12,7 @@ from typing import Any
 
 import msgspec
 
-from sidecar import clock, signer
 from sidecar.authority.signing import object_signer
-from sidecar.cli.conformance.check import expect
-from sidecar.cli.local_fleet.peer import Peer
 from sidecar.core import canonical, envelope
 from sidecar.core.log import merkle
 from sidecar.core.objects import beat, epoch, report
@@ -24,7 +21,10 @@ from sidecar.core.objects.report import Report
 from sidecar.core.objects.trust import Mark, TrustRef, parse
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import sign
+from sidecar.deployment.conformance.check import expect
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.signer import sign
 
 BEAT_S = 0.1
 DAY_MS = 86_400_000

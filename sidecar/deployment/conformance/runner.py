@@ -6,13 +6,19 @@ from dataclasses import replace
 import aiohttp
 from redis.exceptions import RedisError
 
-from sidecar import clock
-from sidecar.cli.conformance.check import BrokenError, Check, InapplicableError, PausedError, Result
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import View
-from sidecar.cli.output.console import CliError
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import ProtocolError
+from sidecar.deployment.conformance.check import (
+    BrokenError,
+    Check,
+    InapplicableError,
+    PausedError,
+    Result,
+)
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import View
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 REQUEST_S = 10
 REPEATS = 4  # of a check that a pause of a sidecar has spoiled

@@ -6,8 +6,8 @@ if it is not there, or not yet.
 
 from collections.abc import Mapping
 
-from sidecar.cli.conformance.check import PausedError, expect, settle
-from sidecar.cli.conformance.view import Answer, View, gauge, unmet_validations, verdict
+from sidecar.deployment.conformance.check import PausedError, expect, settle
+from sidecar.deployment.conformance.view import Answer, View, gauge, unmet_validations, verdict
 
 OK = 200
 DENIED = 503

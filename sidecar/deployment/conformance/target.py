@@ -3,11 +3,11 @@
 import os
 from pathlib import Path
 
-from sidecar.cli.conformance.view import View
-from sidecar.cli.output import console
-from sidecar.cli.output.console import CliError
-from sidecar.config import read
-from sidecar.config.sections import Address
+from sidecar import terminal
+from sidecar.deployment.conformance.view import View
+from sidecar.runtime.config import read
+from sidecar.runtime.config.sections import Address
+from sidecar.terminal import CliError
 
 
 def find_view(against: str | None, audit: Path | None, config: Path | None) -> View | None:
@@ -25,18 +25,18 @@ def find_view(against: str | None, audit: Path | None, config: Path | None) -> V
         if against is not None or audit is not None:
             raise CliError(
                 "--config already contains what --against and --audit specify; remove those",
-                console.USAGE,
+                terminal.USAGE,
             )
         return _configured_view(config)
     if against is None:
         if audit is not None:
-            raise CliError("--audit needs --against with the URL of the sidecar", console.USAGE)
+            raise CliError("--audit needs --against with the URL of the sidecar", terminal.USAGE)
         return None
     status, _, inbound = against.partition(",")
     for url in (status, inbound):
         if url and not url.startswith(("http://", "https://")):
             raise CliError(
-                f"--against {url[:80]!r}: not a URL such as http://127.0.0.1:17011", console.USAGE
+                f"--against {url[:80]!r}: not a URL such as http://127.0.0.1:17011", terminal.USAGE
             )
     return View(inbound.rstrip("/"), status.rstrip("/"), audit)
 

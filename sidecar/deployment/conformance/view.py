@@ -12,8 +12,8 @@ from typing import Any
 
 import aiohttp
 
-from sidecar.cli.conformance.check import expect, settle
 from sidecar.core.request import parent_decision
+from sidecar.deployment.conformance.check import expect, settle
 
 CHAT = "/v1/chat/completions"
 PATIENCE_S = 30.0

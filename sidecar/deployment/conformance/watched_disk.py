@@ -1,6 +1,6 @@
 """Run a sidecar on a disk that a check can watch, stall and fill.
 
-    python -m sidecar.cli.conformance.watched_disk LOG FOLDER run sidecar --config FILE
+    python -m sidecar.deployment.conformance.watched_disk LOG FOLDER run sidecar --config FILE
 
 Killing a process does not show whether it flushes its files, because the kernel keeps what was
 written. This program therefore wraps the interpreter's functions for fsync(2) and its relatives,
@@ -22,7 +22,7 @@ from pathlib import Path
 from typing import Any
 
 from sidecar.audit.format.checkpoints import CHECKPOINT
-from sidecar.cli.conformance.check import expect, settle
+from sidecar.deployment.conformance.check import expect, settle
 
 LIMIT = ".limit"  # suffix of a file beside the log; it asks for a limit of file sizes
 

@@ -15,15 +15,15 @@ from typing import Any
 
 import aiohttp
 
-from sidecar import clock
-from sidecar.cli.demo.client import Answer, Client, Stream, background
-from sidecar.cli.demo.fleet import TIMING, DemoFleet, clear, halt
-from sidecar.cli.demo.stall_watch import StallWatch
-from sidecar.cli.demo.verdict import BrokenError, Check, UnmetError, expect, expect_in_time
-from sidecar.cli.local_fleet.fleet import CommandError, read_beat
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.core.instant import NS_PER_MS, Now, boot_after
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.demo.client import Answer, Client, Stream, background
+from sidecar.deployment.demo.fleet import TIMING, DemoFleet, clear, halt
+from sidecar.deployment.demo.stall_watch import StallWatch
+from sidecar.deployment.demo.verdict import BrokenError, Check, UnmetError, expect, expect_in_time
+from sidecar.deployment.local_fleet.fleet import CommandError, read_beat
+from sidecar.runtime.host import clock
 
 RECOVER_S = 5.0
 CLOSE_S = TIMING.ttl / 1000 + 2
@@ -201,7 +201,7 @@ class Claims:
         try:
             await asyncio.to_thread(clear, self._fleet, self._halt_id, 1)
         except CommandError as error:
-            if error.status == console.UNAVAILABLE:  # it has not come to counting the keys
+            if error.status == terminal.UNAVAILABLE:  # it has not come to counting the keys
                 raise
         else:
             raise BrokenError("one key of two was enough")
@@ -285,7 +285,7 @@ class Claims:
         try:
             await asyncio.to_thread(self._fleet.command, *command)
         except CommandError as error:
-            expect(error.status != console.VERIFICATION_FAILED, error.message)
+            expect(error.status != terminal.VERIFICATION_FAILED, error.message)
             raise
 
     async def _send_requests(self) -> None:

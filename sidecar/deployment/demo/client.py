@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 
 import aiohttp
 
-from sidecar import clock
 from sidecar.core.instant import Now
+from sidecar.runtime.host import clock
 
 PROBE_S = 0.01
 

@@ -8,13 +8,13 @@ import sys
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import BinaryIO
 
-from sidecar import randomness
-from sidecar.cli.demo.controls.channel import Plan
-from sidecar.cli.demo.supervisor import Supervisor
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.fleet import Fleet
-from sidecar.cli.local_fleet.processes import Process
-from sidecar.cli.output.console import UNAVAILABLE, CliError
+from sidecar.deployment.demo.controls.channel import Plan
+from sidecar.deployment.demo.supervisor import Supervisor
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.fleet import Fleet
+from sidecar.deployment.local_fleet.processes import Process
+from sidecar.runtime.host import randomness
+from sidecar.terminal import UNAVAILABLE, CliError
 
 TOKEN_BYTES = 16
 
@@ -23,7 +23,7 @@ class _Controls(Process):
     """The process. Its standard input is the channel to the supervisor."""
 
     def __init__(self, fleet: Fleet, channel: socket.socket) -> None:
-        command = [sys.executable, "-m", "sidecar.cli.demo.controls"]
+        command = [sys.executable, "-m", "sidecar.deployment.demo.controls"]
         super().__init__("controls", command, fleet.folder / "controls.log")
         self._channel = channel
 

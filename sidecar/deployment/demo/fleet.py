@@ -5,13 +5,13 @@ from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
 
-from sidecar import randomness
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import MODELS, POLICY, Fleet
-from sidecar.cli.local_fleet.processes import HOST
-from sidecar.cli.local_fleet.sidecar import Sidecar
 from sidecar.core.request import parent_decision
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import MODELS, POLICY, Fleet
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.sidecar import Sidecar
+from sidecar.runtime.host import randomness
 
 TIMING = Timing(ttl=2000, skew=250, interval=200, publish=100, poll=100, timeout=200)
 PARENT_KEY = "parent.key"

@@ -2,11 +2,11 @@
 
 import contextlib
 
-from sidecar.cli.demo.control_process import make_plan, running_controls
-from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.processes import HOST
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.deployment.demo.control_process import make_plan, running_controls
+from sidecar.deployment.demo.fleet import DemoFleet
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.processes import HOST
 
 LAST_LINE = "Ctrl-C ends it."
 
@@ -26,7 +26,7 @@ def serve_until_interrupted(fleet: DemoFleet, what_to_try: str) -> None:
             web_console.wait_until_listening()
             address = f"{web_console.url}/demo#token={plan.token}"
             with contextlib.suppress(KeyboardInterrupt):
-                console.print_document(
+                terminal.print_document(
                     f"{what_to_try}\nOpen the web console on this machine, and cause faults "
                     f"while tokens stream:\n  {address}\n\n{LAST_LINE}\n"
                 )

@@ -15,10 +15,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from urllib.parse import urlsplit
 
-from sidecar import clock
-from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.local_fleet.processes import HOST, Process
 from sidecar.core.instant import NS_PER_MS
+from sidecar.deployment.demo.fleet import DemoFleet
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from sidecar.runtime.host import clock
 
 STALL_MS = 150  # the sidecar of the demo waits 200 ms for a peer
 PROBE_S = 0.1

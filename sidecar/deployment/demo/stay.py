@@ -7,12 +7,12 @@ a policy with its test cases, and the keys to sign with.
 import shlex
 from pathlib import Path
 
-from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.demo.serving import serve_until_interrupted
-from sidecar.cli.http_client import curl_command
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import running
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.deployment.demo.fleet import DemoFleet
+from sidecar.deployment.demo.serving import serve_until_interrupted
+from sidecar.deployment.http_client import curl_command
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import running
 
 ENV = "demo.env"
 # Longer than in the demo, whose leases have to expire: here, a busy machine must not cause denials.
@@ -38,7 +38,7 @@ def stay(folder: Path, count: int) -> None:
     """Run a fleet with `count` sidecars until interrupted, and print what to try."""
     fleet = DemoFleet(folder, TIMING, count, has_console=True)
     with running(fleet):
-        console.print_text(f"starting 3 peers, an authority, an upstream and {count} sidecars ...")
+        terminal.print_text(f"starting 3 peers, an authority, an upstream and {count} sidecars ...")
         prepare(fleet)
         fleet.start()
         fleet.wait_for_beat()

@@ -15,11 +15,11 @@ from typing import assert_never
 
 import msgspec
 
-from sidecar.cli.demo.controls.channel import Plan, Reply, Request
-from sidecar.cli.demo.fleet import clear, halt, policy_text
-from sidecar.cli.local_fleet.fleet import EPOCH_KEYS, Fleet
-from sidecar.cli.local_fleet.processes import Process, describe_end
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.deployment.demo.controls.channel import Plan, Reply, Request
+from sidecar.deployment.demo.fleet import clear, halt, policy_text
+from sidecar.deployment.local_fleet.fleet import EPOCH_KEYS, Fleet
+from sidecar.deployment.local_fleet.processes import Process, describe_end
 
 WATCH_S = 0.2
 
@@ -63,8 +63,8 @@ class Supervisor:
             self._watched.remove(process)
             ended = describe_end(process.name, process.end() or 0)
             if process is self._sidecar:
-                raise console.CliError(f"{ended}, so the demo ends too; log: {process.log}")
-            console.print_text(f"warning: {ended}; log: {process.log}", err=True)
+                raise terminal.CliError(f"{ended}, so the demo ends too; log: {process.log}")
+            terminal.print_text(f"warning: {ended}; log: {process.log}", err=True)
 
     def _read(self) -> None:
         data = b""
@@ -78,7 +78,7 @@ class Supervisor:
         for line in lines:
             try:
                 self.send(Reply(result=self._carry_out(msgspec.json.decode(line, type=Request))))
-            except (console.CliError, subprocess.TimeoutExpired, OSError) as error:
+            except (terminal.CliError, subprocess.TimeoutExpired, OSError) as error:
                 self.send(Reply(error=str(error).rpartition("error: ")[2].removeprefix("clear: ")))
 
     def _carry_out(self, request: Request) -> int:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 import aiohttp
 from redis.exceptions import RedisError
 
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 HELD, BROKEN, TOO_BUSY = "ok", "BROKEN", "not checked"
 ATTEMPTS = 4

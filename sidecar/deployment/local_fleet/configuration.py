@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.processes import HOST
 
 API = "epochgate.io/v1alpha1"
 DRIFT = "2000ppm"

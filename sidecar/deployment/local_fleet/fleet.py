@@ -11,17 +11,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet.configuration import Spec, Timing
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
-from sidecar.cli.local_fleet.processes import HOST, Process, epochgate
-from sidecar.cli.local_fleet.sidecar import Sidecar
-from sidecar.cli.local_fleet.web_console import WebConsole
-from sidecar.cli.output.console import CliError
-from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet.configuration import Spec, Timing
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.deployment.local_fleet.peer_accounts import PeerAccounts
+from sidecar.deployment.local_fleet.processes import HOST, Process, epochgate
+from sidecar.deployment.local_fleet.sidecar import Sidecar
+from sidecar.deployment.local_fleet.web_console import WebConsole
+from sidecar.deployment.scaffold import accounts
+from sidecar.terminal import CliError
 
 COMMAND_S = 60
 EPOCH_KEYS = ("--key", "trust/keys/epoch-1.key", "--key", "trust/keys/epoch-2.key")
@@ -87,7 +87,13 @@ class Fleet:
         self.received = folder / "upstream-seen.txt"
         self.upstream = Process(
             "upstream",
-            [*epochgate()[:1], "-m", "sidecar.cli.local_fleet.upstream", "--seen", self.received],
+            [
+                *epochgate()[:1],
+                "-m",
+                "sidecar.deployment.local_fleet.upstream",
+                "--seen",
+                self.received,
+            ],
             folder / "upstream.log",
         )
         self.authority = Process(

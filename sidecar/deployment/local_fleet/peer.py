@@ -9,10 +9,10 @@ from redis.backoff import NoBackoff
 from redis.exceptions import RedisError
 from redis.retry import Retry
 
-from sidecar.cli import bundled_files
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.peer_accounts import PeerAccounts
-from sidecar.cli.local_fleet.processes import HOST, Process
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.peer_accounts import PeerAccounts
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from sidecar.runtime.host import bundled_files
 
 
 class Peer(Process):

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file
-from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
-from sidecar.randomness import fresh_bytes
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.host.randomness import fresh_bytes
 
 
 class PeerAccounts:

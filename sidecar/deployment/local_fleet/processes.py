@@ -15,10 +15,10 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import BinaryIO
 
-from sidecar import clock, installation
-from sidecar.cli.output.console import UNAVAILABLE, CliError
-from sidecar.config.traffic import Address
 from sidecar.core.instant import boot_after, ms_until
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock, installation
+from sidecar.terminal import UNAVAILABLE, CliError
 
 HOST = "127.0.0.1"
 START_MS = 60_000

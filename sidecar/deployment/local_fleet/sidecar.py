@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Spec
-from sidecar.cli.local_fleet.processes import Process, epochgate
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Spec
+from sidecar.deployment.local_fleet.processes import Process, epochgate
 
 
 class Sidecar(Process):

@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Spec
-from sidecar.cli.local_fleet.processes import Process, epochgate
-from sidecar.config.roles.console import CONSOLE
-from sidecar.telemetry import logs
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Spec
+from sidecar.deployment.local_fleet.processes import Process, epochgate
+from sidecar.runtime.config.roles.console import CONSOLE
+from sidecar.runtime.telemetry import logs
 
 
 class WebConsole(Process):

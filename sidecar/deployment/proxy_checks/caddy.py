@@ -10,9 +10,9 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from sidecar.cli.check.proxies.directives import Directive, parse_caddyfile
-from sidecar.cli.check.proxies.documents import Node, Text
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review, address_of
+from sidecar.deployment.proxy_checks.directives import Directive, parse_caddyfile
+from sidecar.deployment.proxy_checks.documents import Node, Text
+from sidecar.deployment.proxy_checks.review import USE_EXEMPT, Review, address_of
 
 ENDS_REQUEST = ("respond", "error", "abort", "redir", "copy_response", "static_response")
 IMPORTS_MAX = 200

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Iterable, Iterator
 
-from sidecar.cli.check.finding import Finding
-from sidecar.cli.check.inventory import Inventory
-from sidecar.cli.check.proxies import caddy, documents, envoy, gateways, istio, nginx, traefik
-from sidecar.cli.check.proxies.documents import LiteralText, Node, Text
-from sidecar.cli.check.proxies.review import Review
+from sidecar.deployment.finding import Finding
+from sidecar.deployment.inventory import Inventory
+from sidecar.deployment.proxy_checks import caddy, documents, envoy, gateways, istio, nginx, traefik
+from sidecar.deployment.proxy_checks.documents import LiteralText, Node, Text
+from sidecar.deployment.proxy_checks.review import Review
 
 # Texts without one of these words are not parsed as documents, which saves time in a cluster.
 _RELEVANT = re.compile(

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 
-from sidecar.cli.check.proxies.documents import Text
+from sidecar.deployment.proxy_checks.documents import Text
 
 DEPTH_MAX = 50
 

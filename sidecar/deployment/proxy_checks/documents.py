@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 import yaml
 
-from sidecar.config.as_written import yaml_limits
+from sidecar.runtime.config.as_written import yaml_limits
 
 _UNREADABLE = (
     yaml.YAMLError, ValueError, OverflowError, LookupError, AttributeError, RecursionError,

@@ -8,8 +8,8 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
+from sidecar.deployment.proxy_checks.documents import Node
+from sidecar.deployment.proxy_checks.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 FILTER_NAME = "envoy.filters.http.ext_authz"
 CONTENT_TYPE = "content-type"

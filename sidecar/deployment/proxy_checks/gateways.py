@@ -2,8 +2,8 @@
 
 from collections.abc import Sequence
 
-from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
+from sidecar.deployment.proxy_checks.documents import Node
+from sidecar.deployment.proxy_checks.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 INGRESS_NGINX = "nginx.ingress.kubernetes.io/"
 # Their fail-open switches are checked in other files.

@@ -8,8 +8,8 @@ Source: istio.io/api, mesh/v1alpha1/config.proto and security/v1beta1/authorizat
 import fnmatch
 from collections.abc import Sequence
 
-from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
+from sidecar.deployment.proxy_checks.documents import Node
+from sidecar.deployment.proxy_checks.review import GRPC_TYPE_PASSES, USE_EXEMPT, Review
 
 ALL_PATHS = {"*", "/*", "/{**}"}
 

@@ -11,9 +11,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 
-from sidecar.cli.check.proxies.directives import Directive, parse_nginx
-from sidecar.cli.check.proxies.documents import Text
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review, address_of
+from sidecar.deployment.proxy_checks.directives import Directive, parse_nginx
+from sidecar.deployment.proxy_checks.documents import Text
+from sidecar.deployment.proxy_checks.review import USE_EXEMPT, Review, address_of
 
 PASSES = ("proxy_pass", "grpc_pass", "uwsgi_pass", "fastcgi_pass", "scgi_pass")
 QUESTION = {"X-Forwarded-Method": "$request_method", "X-Forwarded-Uri": "$request_uri"}

@@ -3,8 +3,8 @@
 import re
 from collections.abc import Iterable
 
-from sidecar.cli.check.finding import Finding
-from sidecar.cli.check.proxies.documents import Node, Text
+from sidecar.deployment.finding import Finding
+from sidecar.deployment.proxy_checks.documents import Node, Text
 
 PORTS = ("17002", "17003")
 TIMEOUT_MAX_S = 1.0

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from sidecar.cli.check.proxies.documents import Node
-from sidecar.cli.check.proxies.review import USE_EXEMPT, Review, address_of, is_short
+from sidecar.deployment.proxy_checks.documents import Node
+from sidecar.deployment.proxy_checks.review import USE_EXEMPT, Review, address_of, is_short
 
 
 @dataclass(slots=True)

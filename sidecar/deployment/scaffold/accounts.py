@@ -10,11 +10,10 @@ import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 
-from sidecar import atomic_file, bounded_read, saved_text
-from sidecar.cli import bundled_files
-from sidecar.cli.output.console import CliError
 from sidecar.core import canonical
-from sidecar.randomness import fresh_bytes
+from sidecar.runtime.host import atomic_file, bounded_read, bundled_files, saved_text
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.terminal import CliError
 
 READER, WRITER, VIEWER, OPERATOR = "reader", "writer", "viewer", "operator"
 ACCOUNTS = (READER, WRITER, VIEWER, OPERATOR)

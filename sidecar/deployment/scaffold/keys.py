@@ -2,11 +2,11 @@
 
 from pathlib import Path
 
-from sidecar import atomic_file, clock
 from sidecar.authority.signing.object_signer import TrustPlan, make_trust
 from sidecar.core.objects.trust import Limits, Quorum, Role
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
+from sidecar.runtime.host import atomic_file, clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
 
 TRUST_FILE = "trust.json"
 FOLDER = "keys"

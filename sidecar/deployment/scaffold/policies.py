@@ -5,9 +5,9 @@ import re
 import shlex
 from dataclasses import dataclass
 
-from sidecar.cli import bundled_files
-from sidecar.cli.http_client import curl_command
-from sidecar.config.traffic import Address
+from sidecar.deployment.http_client import curl_command
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import bundled_files
 
 POLICY_FILE, ROUTES_FILE, CASES_FILE = "policy.yaml", "routes.yaml", "cases.yaml"
 ANY_SERVICE = "http"

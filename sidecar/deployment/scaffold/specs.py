@@ -3,9 +3,9 @@
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from sidecar.cli.scaffold import accounts, keys
-from sidecar.config.traffic import Address
 from sidecar.core.objects.trust import Role
+from sidecar.deployment.scaffold import accounts, keys
+from sidecar.runtime.config.traffic import Address
 
 HOST = "127.0.0.1"
 INBOUND = Address(HOST, 17001)

@@ -13,11 +13,11 @@ from sidecar.core.decision.snapshot import CLOSED
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
-from sidecar.proxy import local_reply
-from sidecar.proxy.context import EXEMPT_HEADERS, ProxyContext
-from sidecar.proxy.error_forms.failure import describe
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller, encode_body
-from sidecar.proxy.http1.header_names import RESERVED
+from sidecar.gate.proxy import local_reply
+from sidecar.gate.proxy.context import EXEMPT_HEADERS, ProxyContext
+from sidecar.gate.proxy.error_forms.failure import describe
+from sidecar.gate.proxy.error_forms.forms import UNKNOWN_CALLER, Caller, encode_body
+from sidecar.gate.proxy.http1.header_names import RESERVED
 
 DENIAL_STATUS = 403
 # With these two, a client could call the service directly until the lease ends.

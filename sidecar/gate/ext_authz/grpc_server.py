@@ -12,22 +12,22 @@ from contextlib import suppress
 import grpc
 from google.protobuf.message import DecodeError
 
-from sidecar.config.sections import Address, Proxy, UnixAddress
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
-from sidecar.ext_authz.answer import DENIAL_STATUS, FOR_SERVICE, NOT_FOR_CLIENT, Answer
-from sidecar.ext_authz.check import DEADLINE_MS, Check
-from sidecar.ext_authz.grpc_messages import (
+from sidecar.gate.ext_authz.answer import DENIAL_STATUS, FOR_SERVICE, NOT_FOR_CLIENT, Answer
+from sidecar.gate.ext_authz.check import DEADLINE_MS, Check
+from sidecar.gate.ext_authz.grpc_messages import (
     CheckRequest,
     CheckResponse,
     HealthCheckResponse,
     Message,
 )
-from sidecar.ext_authz.original_request import Source, UnclearRequestError
-from sidecar.ext_authz.server import AuthzServer
-from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.request_body import TURN_BYTES
-from sidecar.telemetry.sockets import UNIX_MODE, open_sockets
+from sidecar.gate.ext_authz.original_request import Source, UnclearRequestError
+from sidecar.gate.ext_authz.server import AuthzServer
+from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.request_body import TURN_BYTES
+from sidecar.runtime.config.sections import Address, Proxy, UnixAddress
+from sidecar.runtime.process.sockets import UNIX_MODE, open_sockets
 
 AUTHORIZATION = "envoy.service.auth.v3.Authorization"
 HEALTH = "grpc.health.v1.Health"

@@ -12,14 +12,14 @@ from typing import cast
 
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
-from sidecar.ext_authz.answer import Answer
-from sidecar.ext_authz.check import Check
-from sidecar.ext_authz.original_request import Source, UnclearRequestError
-from sidecar.proxy.connection_limit import Admission, Connections
-from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.answering_connection import AnsweringConnection
-from sidecar.proxy.http1.body_decoder import BodyDecoder, choose_decoder
+from sidecar.gate.ext_authz.answer import Answer
+from sidecar.gate.ext_authz.check import Check
+from sidecar.gate.ext_authz.original_request import Source, UnclearRequestError
+from sidecar.gate.proxy.connection_limit import Admission, Connections
+from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.answering_connection import AnsweringConnection
+from sidecar.gate.proxy.http1.body_decoder import BodyDecoder, choose_decoder
 
 ENVOY_PREFIX = b"/authz/envoy"
 FORWARDED_PATH = b"/authz/forwarded"

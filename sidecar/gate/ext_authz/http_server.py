@@ -4,12 +4,12 @@ import asyncio
 import socket
 from collections.abc import Sequence
 
-from sidecar.config.sections import Address, Proxy, UnixAddress
-from sidecar.ext_authz.http_connection import HttpConnection
-from sidecar.ext_authz.server import AuthzServer
-from sidecar.proxy.connection_limit import Connections
-from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.listener import Listener
+from sidecar.gate.ext_authz.http_connection import HttpConnection
+from sidecar.gate.ext_authz.server import AuthzServer
+from sidecar.gate.proxy.connection_limit import Connections
+from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.listener import Listener
+from sidecar.runtime.config.sections import Address, Proxy, UnixAddress
 
 
 class HttpServer(AuthzServer):

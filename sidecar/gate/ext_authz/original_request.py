@@ -15,9 +15,9 @@ from enum import Enum
 from sidecar.core.log.record import WEBSOCKET_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import WEBSOCKET_LINE, Header, RequestHead
-from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.http1 import websocket_handshake
-from sidecar.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.http1 import websocket_handshake
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 
 PARTIAL_BODY = b"x-envoy-auth-partial-body"  # Envoy drops a client's own header of this name
 _METHOD_AND_TARGET = re.compile(rb"[\x21-\x7e]+ /[\x21-\x7e]*")

@@ -3,10 +3,10 @@
 import asyncio
 from abc import ABC, abstractmethod
 
-from sidecar.config.sections import Address, UnixAddress
-from sidecar.ext_authz.check import DEADLINE_MS
-from sidecar.proxy.context import ProxyContext
-from sidecar.proxy.server import WAIT_STEP_S
+from sidecar.gate.ext_authz.check import DEADLINE_MS
+from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.server import WAIT_STEP_S
+from sidecar.runtime.config.sections import Address, UnixAddress
 
 
 class AuthzServer(ABC):

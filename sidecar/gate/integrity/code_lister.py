@@ -7,8 +7,8 @@ result. No file can therefore appear unnoticed between the two.
 from contextlib import suppress
 
 from sidecar.core.instant import BootNs
-from sidecar.integrity.change_watch import ChangeWatch
-from sidecar.integrity.measured_tree import MeasuredTree
+from sidecar.gate.integrity.change_watch import ChangeWatch
+from sidecar.gate.integrity.measured_tree import MeasuredTree
 
 
 class CodeLister:

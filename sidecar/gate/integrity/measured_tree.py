@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from sidecar.core.instant import NS_PER_MS, BootNs, Now
-from sidecar.integrity import file_digests
-from sidecar.integrity.file_digests import Stamp, Tree, UnreadableError
+from sidecar.gate.integrity import file_digests
+from sidecar.gate.integrity.file_digests import Stamp, Tree, UnreadableError
 
 AGAIN_SHARE = 10  # at most 1/10 of the time is spent on reading unchanged files again
 TICK_MS = 2_000  # the coarsest resolution of dates in any common file system

@@ -35,13 +35,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from sidecar.clock import Clock
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
-from sidecar.integrity import file_digests
-from sidecar.integrity.code_lister import CodeLister
-from sidecar.integrity.file_digests import SLICE_BYTES, Stamp, Tree, UnreadableError
-from sidecar.integrity.measured_tree import TICK_MS, MeasuredTree, error_text
+from sidecar.gate.integrity import file_digests
+from sidecar.gate.integrity.code_lister import CodeLister
+from sidecar.gate.integrity.file_digests import SLICE_BYTES, Stamp, Tree, UnreadableError
+from sidecar.gate.integrity.measured_tree import TICK_MS, MeasuredTree, error_text
+from sidecar.runtime.host.clock import Clock
 
 T = TypeVar("T")
 

@@ -9,22 +9,22 @@ settings.
 import os
 from collections.abc import Callable
 
-from sidecar import clock
 from sidecar.audit.write.recorder import Recorder
-from sidecar.config import fingerprint, read
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import Loaded
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.canonical import Json
 from sidecar.core.follower.events import Measured
 from sidecar.core.follower.runtime_integrity import Measurement
-from sidecar.integrity import file_digests
-from sidecar.integrity.file_digests import Tree
-from sidecar.integrity.measurement import MeasurementPlan, Measurer
-from sidecar.sync.follower_driver import FollowerDriver
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.metrics import Metrics
+from sidecar.gate.integrity import file_digests
+from sidecar.gate.integrity.file_digests import Tree
+from sidecar.gate.integrity.measurement import MeasurementPlan, Measurer
+from sidecar.gate.lease.follower_driver import FollowerDriver
+from sidecar.runtime.config import fingerprint, read
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import Loaded
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.metrics import Metrics
 
 _MS_PER_S = 1000
 

@@ -6,9 +6,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sidecar import __version__, clock, signer
+from sidecar import __version__
 from sidecar.audit.news import News
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
@@ -24,18 +23,20 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.processes.parts.cosignatures import CosignatureCollector
-from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
-from sidecar.processes.start_error import wait_for_descriptors
-from sidecar.processes.trust_file import TrustFileWatch
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
-from sidecar.sync.follower_driver import FollowerDriver
-from sidecar.sync.marks_file import MarksStore
-from sidecar.sync.redis_client import Peer
-from sidecar.sync.server_check import check_server
-from sidecar.sync.witness_client import WitnessClient, open_session
-from sidecar.telemetry.logs import PEER, Log
+from sidecar.gate.lease.follower_driver import FollowerDriver
+from sidecar.gate.lease.marks_file import MarksStore
+from sidecar.gate.recording.cosignatures import CosignatureCollector
+from sidecar.gate.recording.peer_checkpoints import PeerCheckpoints
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock, signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.start_error import wait_for_descriptors
+from sidecar.runtime.process.trust_file import TrustFileWatch
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.sync.server_check import check_server
+from sidecar.runtime.sync.witness_client import WitnessClient, open_session
+from sidecar.runtime.telemetry.logs import PEER, Log
 
 if TYPE_CHECKING:
     from aiohttp import ClientSession
@@ -187,7 +188,7 @@ async def report_without_follower(
 ) -> None:
     """Tell the fleet why the gate stays closed, if `open_driver` has returned no driver."""
     # Imported here: a working sidecar needs none of the code with which commands read peers.
-    from sidecar.processes.reporting import without_follower  # noqa: PLC0415
+    from sidecar.gate.lease import without_follower  # noqa: PLC0415
 
     await without_follower.send_reports(identity, trust, peers, local_status, config.sync.poll_ms)
 

@@ -20,7 +20,6 @@ from functools import partial
 from itertools import count
 from typing import Protocol
 
-from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import events as ev
 from sidecar.core.follower.delivery.report_writer import ReportWriter
@@ -29,7 +28,8 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.fault import PeerError, PeerProblem
-from sidecar.sync.marks_file import MarksWriter
+from sidecar.gate.lease.marks_file import MarksWriter
+from sidecar.runtime.host.clock import Clock
 
 HINT_GAP_S = 0.02
 CLOSED_GAP_S = 0.04  # added to it while a halt or another hold closes the gate

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from queue import SimpleQueue
 
-from sidecar import atomic_file
+from sidecar.runtime.host import atomic_file
 
 FILE = "marks.json"
 

@@ -13,7 +13,6 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 
-from sidecar import clock
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.report_counters import GateFigures
 from sidecar.core.decision.snapshot import CLOSED
@@ -24,11 +23,12 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.report import NOT_MEASURED, Lifecycle
 from sidecar.core.objects.trust import Trust, TrustRef
-from sidecar.randomness import fresh_bytes
-from sidecar.sync import peer_reads
-from sidecar.sync.follower_driver import NONCE_BYTES, write_to_peers
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
+from sidecar.gate.lease.follower_driver import NONCE_BYTES, write_to_peers
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
 
 _NOT_STARTED = Lifecycle(step=lifecycle.INITIALIZATION, ok=False)
 

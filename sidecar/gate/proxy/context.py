@@ -4,9 +4,6 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Literal, Protocol
 
-from sidecar.clock import Clock
-from sidecar.config.sections import Address as Destination
-from sidecar.config.sections import Limits, Timeouts
 from sidecar.core.canonical import Json
 from sidecar.core.decision import problem_records
 from sidecar.core.decision.gate import (
@@ -27,19 +24,22 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import UNCHECKED, DecisionTokens, Verdict
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy import fence_signer as fence
-from sidecar.proxy import local_reply, mirror
-from sidecar.proxy.error_forms.failure import describe
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
-from sidecar.proxy.fence_signer import FenceSigner
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.client_address import ClientAddresses
-from sidecar.proxy.http1.request_parser import RequestParser
-from sidecar.proxy.http1.response_parser import ResponseParser
-from sidecar.proxy.listener import Inbound
-from sidecar.proxy.request_body_files import BodyFiles
-from sidecar.proxy.upstream.connection import Owner, UpstreamConnection
-from sidecar.proxy.upstream.pool import UpstreamPool
+from sidecar.gate.proxy import fence_signer as fence
+from sidecar.gate.proxy import local_reply, mirror
+from sidecar.gate.proxy.error_forms.failure import describe
+from sidecar.gate.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.client_address import ClientAddresses
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.gate.proxy.listener import Inbound
+from sidecar.gate.proxy.request_body_files import BodyFiles
+from sidecar.gate.proxy.upstream.connection import Owner, UpstreamConnection
+from sidecar.gate.proxy.upstream.pool import UpstreamPool
+from sidecar.runtime.config.sections import Address as Destination
+from sidecar.runtime.config.sections import Limits, Timeouts
+from sidecar.runtime.host.clock import Clock
 
 CONNECT_ATTEMPTS_MAX = 2  # for each exchange; a new connection may close before it is used
 

@@ -16,13 +16,13 @@ from typing import Any, cast
 from sidecar.core.instant import Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.connection_limit import Admission, Connections
-from sidecar.proxy.context import Outcome, ProxyContext
-from sidecar.proxy.exchange import Exchange
-from sidecar.proxy.http1 import request_parser
-from sidecar.proxy.lingering_close import LingeringClose
-from sidecar.proxy.upstream.connection import UpstreamConnection
-from sidecar.proxy.websocket.exchange import WebSocketExchange
+from sidecar.gate.proxy.connection_limit import Admission, Connections
+from sidecar.gate.proxy.context import Outcome, ProxyContext
+from sidecar.gate.proxy.exchange import Exchange
+from sidecar.gate.proxy.http1 import request_parser
+from sidecar.gate.proxy.lingering_close import LingeringClose
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from sidecar.gate.proxy.websocket.exchange import WebSocketExchange
 
 log = logging.getLogger(__name__)
 

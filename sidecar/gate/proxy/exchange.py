@@ -30,11 +30,11 @@ from sidecar.core.decision.gate import (
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.context import CONNECT_ATTEMPTS_MAX, Outcome
-from sidecar.proxy.exchange_end import RecordedExchange
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.upstream import failures
-from sidecar.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
+from sidecar.gate.proxy.context import CONNECT_ATTEMPTS_MAX, Outcome
+from sidecar.gate.proxy.exchange_end import RecordedExchange
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.upstream import failures
+from sidecar.gate.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
 
 
 def _address_of(decision: Permit | Exempt) -> Address:

@@ -11,13 +11,13 @@ from sidecar.core.decision.gate import Denial, Exempt, Permit
 from sidecar.core.decision.problem import REROUTED, Problem
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
-from sidecar.proxy import local_reply, mirror
-from sidecar.proxy.context import RECORDED_OUTCOMES, Connection, Outcome, ProxyContext
-from sidecar.proxy.error_forms.failure import UPSTREAM_REASONS, describe
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.request_body import RequestBody
-from sidecar.proxy.response import Response
-from sidecar.proxy.upstream.connection import UpstreamConnection  # noqa: TC001 (the compiled class needs it)
+from sidecar.gate.proxy import local_reply, mirror
+from sidecar.gate.proxy.context import RECORDED_OUTCOMES, Connection, Outcome, ProxyContext
+from sidecar.gate.proxy.error_forms.failure import UPSTREAM_REASONS, describe
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.request_body import RequestBody
+from sidecar.gate.proxy.response import Response
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection  # noqa: TC001 (the compiled class needs it)
 
 
 class RecordedExchange:

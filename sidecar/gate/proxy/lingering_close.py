@@ -17,13 +17,13 @@ from typing import Any
 from sidecar.core.decision.gate import Denial
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy import mirror, send_queue
-from sidecar.proxy.connection_limit import Admission
-from sidecar.proxy.context import Outcome, ProxyContext
-from sidecar.proxy.error_forms.caller import caller_of_refused
-from sidecar.proxy.http1 import request_mark
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.min_data_rate import MinDataRate
+from sidecar.gate.proxy import mirror, send_queue
+from sidecar.gate.proxy.connection_limit import Admission
+from sidecar.gate.proxy.context import Outcome, ProxyContext
+from sidecar.gate.proxy.error_forms.caller import caller_of_refused
+from sidecar.gate.proxy.http1 import request_mark
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.min_data_rate import MinDataRate
 
 DISCARD_MAX_BYTES = 64 * 1024
 TRACEPARENT_BYTES = 55  # version, trace ID, span ID and flags

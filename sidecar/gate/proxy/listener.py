@@ -28,10 +28,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, Protocol
 
-from sidecar.config.sections import Address, Proxy, UnixAddress
 from sidecar.core.reason import Reason
 from sidecar.core.rules.routes import UpstreamAddress
-from sidecar.telemetry.sockets import (
+from sidecar.runtime.config.sections import Address, Proxy, UnixAddress
+from sidecar.runtime.process.sockets import (
     BACKLOG,
     open_sockets,
 )

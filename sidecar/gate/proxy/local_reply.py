@@ -16,10 +16,10 @@ from functools import lru_cache
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
 from sidecar.fence.protocols import Form, message_header_value
-from sidecar.proxy.error_forms.failure import Failure
-from sidecar.proxy.error_forms.forms import Caller, encode_body
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.request_parser import METHODS
+from sidecar.gate.proxy.error_forms.failure import Failure
+from sidecar.gate.proxy.error_forms.forms import Caller, encode_body
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.request_parser import METHODS
 
 RETRY_AFTER_S = 1
 RETRY_JITTER_S = 2

@@ -14,7 +14,7 @@ from sidecar.core.decision.gate import Decision, Denial, Exempt
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.log.record import MIRROR_ANNOTATION
 from sidecar.core.reason import Reason
-from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser
 
 MARK = ((MIRROR_ANNOTATION, "true"),)
 

@@ -16,14 +16,14 @@ from sidecar.core.instant import Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.invocation import Invocation
 from sidecar.core.request.sources import BodyReader, Sources
-from sidecar.proxy.context import Connection
-from sidecar.proxy.error_forms.caller import caller_of
-from sidecar.proxy.error_forms.forms import Caller
-from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.body_decoder import BROKEN, BodyDecoder, BodyLimits, choose_decoder
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.request_body_files import BodyFiles, NoSpace, WaitingBody
+from sidecar.gate.proxy.context import Connection
+from sidecar.gate.proxy.error_forms.caller import caller_of
+from sidecar.gate.proxy.error_forms.forms import Caller
+from sidecar.gate.proxy.error_forms.json_rpc import EDGE_BYTES
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.body_decoder import BROKEN, BodyDecoder, BodyLimits, choose_decoder
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.request_body_files import BodyFiles, NoSpace, WaitingBody
 
 TURN_BYTES = 64 * 1024  # searched for the model in one turn of the event loop
 

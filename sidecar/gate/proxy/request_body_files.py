@@ -19,7 +19,7 @@ from io import FileIO
 from pathlib import Path
 from typing import Any
 
-from sidecar.config import sections
+from sidecar.runtime.config import sections
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ Source: RFC 9110 section 15.2; RFC 9112 section 6.3.
 """
 
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.body_decoder import (
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.body_decoder import (
     LENIENT_SIZE_LINE,
     NOTHING,
     BodyDecoder,
@@ -21,8 +21,8 @@ from sidecar.proxy.http1.body_decoder import (
     CloseDelimitedDecoder,
     ContentLengthDecoder,
 )
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import SWITCHING, ResponseHead, ResponseParser
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import SWITCHING, ResponseHead, ResponseParser
 
 INTERIM_MAX = 100  # per second
 NS_PER_S = 10**9

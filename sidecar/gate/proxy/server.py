@@ -12,26 +12,26 @@ import socket
 from collections.abc import Sequence
 from dataclasses import replace
 
-from sidecar.clock import Clock
-from sidecar.config import sections
-from sidecar.config.sections import Address, UnixAddress
 from sidecar.core.decision.gate import Gate, closed_reason, same_decisions
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
-from sidecar.proxy.connection_limit import Connections
-from sidecar.proxy.context import Observer, ProxyContext, Recorder
-from sidecar.proxy.downstream import DownstreamConnection
-from sidecar.proxy.fence_signer import FenceSigner
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.client_address import ClientAddresses
-from sidecar.proxy.http1.request_parser import RequestParser
-from sidecar.proxy.http1.response_parser import ResponseParser
-from sidecar.proxy.listener import Inbound, Listener
-from sidecar.proxy.mirror import MirrorParser
-from sidecar.proxy.request_body_files import BodyFiles
-from sidecar.proxy.upstream.pool import UpstreamPool
+from sidecar.gate.proxy.connection_limit import Connections
+from sidecar.gate.proxy.context import Observer, ProxyContext, Recorder
+from sidecar.gate.proxy.downstream import DownstreamConnection
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.client_address import ClientAddresses
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.gate.proxy.listener import Inbound, Listener
+from sidecar.gate.proxy.mirror import MirrorParser
+from sidecar.gate.proxy.request_body_files import BodyFiles
+from sidecar.gate.proxy.upstream.pool import UpstreamPool
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.sections import Address, UnixAddress
+from sidecar.runtime.host.clock import Clock
 
 TICK_S = 0.25  # timeouts fire late by at most this
 WAIT_STEP_S = 0.02

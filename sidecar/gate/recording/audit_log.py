@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import __version__, atomic_file, bounded_read, clock, saved_text, signer
+from sidecar import __version__
 from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.news import News
 from sidecar.audit.sinks import cursor
@@ -24,7 +24,6 @@ from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.prune import Pruner
 from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
-from sidecar.config import sections
 from sidecar.core.canonical import Json
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
@@ -32,16 +31,18 @@ from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import audit_policy
-from sidecar.processes.start_error import (
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import atomic_file, bounded_read, clock, saved_text, signer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.start_error import (
     StartError,
     system_message,
     wait_for_descriptors,
     wait_for_room,
 )
-from sidecar.randomness import fresh_bytes
-from sidecar.signer import FileSigner
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 INSTANCE_KEY = "instance.key"
 DIGEST_KEY = "digest.key"

@@ -27,7 +27,6 @@ from sidecar.audit.news import News
 from sidecar.audit.read import rollback_check
 from sidecar.audit.read.consistency_prover import ConsistencyProver
 from sidecar.audit.read.prover import PrunedError
-from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
 from sidecar.core.log import cosignature
@@ -35,9 +34,15 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.cosignature import WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.witness_client import NoResponseError, WitnessClient, WitnessError, WitnessReply
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.sync.witness_client import (
+    NoResponseError,
+    WitnessClient,
+    WitnessError,
+    WitnessReply,
+)
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 STALL_S = 3.0
 QUIET_S = 10.0  # longest wait for the announcement of a checkpoint while all are cosigned

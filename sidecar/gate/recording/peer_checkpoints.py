@@ -38,9 +38,9 @@ from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import BatchReply, Refusal
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.redis_client import Peer
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 RENEW_S = 24 * 3600  # an unchanged checkpoint is written again after this time, as its key expires
 QUIET_PERIODS, QUIET_MAX_S = 30, 30.0  # longest further wait while all peers have everything

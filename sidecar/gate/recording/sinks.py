@@ -16,26 +16,26 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, TypeVar
 
-from sidecar import clock
 from sidecar.audit.news import News
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.exporter import Exporter, Thread
 from sidecar.audit.sinks.shipper import SENDING, LogShipper
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.audit.sinks.sink import Sink
-from sidecar.config import sections
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.envelope import PublicKey
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
-from sidecar.installation import install_command
-from sidecar.processes.parts import audit_log
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.randomness import fresh_bytes
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.installation import install_command
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 HOLD_OWNER = "sinks"  # the journal places its own hold for the same reason
 BEHIND: Final = Hold(Reason.AUDIT_BACKPRESSURE, HoldKind.PASSING)

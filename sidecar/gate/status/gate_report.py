@@ -3,8 +3,6 @@
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from sidecar.clock import Clock
-from sidecar.config.sections import Sync
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.local_status import Details, LocalStatus
@@ -13,12 +11,14 @@ from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease.authority_watch import AuthorityState
 from sidecar.core.reason import Reason
-from sidecar.processes.reporting.recent_traffic import RecentTraffic
-from sidecar.telemetry import aggregation
-from sidecar.telemetry.diagnosis import problems
-from sidecar.telemetry.metrics import Metrics
-from sidecar.telemetry.observer import Observer
-from sidecar.telemetry.series import Counter
+from sidecar.gate.status.recent_traffic import RecentTraffic
+from sidecar.runtime.config.sections import Sync
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.telemetry import aggregation
+from sidecar.runtime.telemetry.diagnosis import problems
+from sidecar.runtime.telemetry.metrics import Metrics
+from sidecar.runtime.telemetry.observer import Observer
+from sidecar.runtime.telemetry.series import Counter
 
 AUDIT_REASONS = tuple(one for one in Reason if one.validation == Reason.AUDIT_UNWRITABLE.validation)
 

@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from sidecar import pod_network
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import Loaded
-from sidecar.config.sections import Address, SidecarConfig
-from sidecar.processes.parts.ports import log_address, open_port
-from sidecar.processes.reporting.status_server import StatusServer
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.status_port import Routes
+from sidecar.gate.status.status_server import StatusServer
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.read import Loaded
+from sidecar.runtime.config.sections import Address, SidecarConfig
+from sidecar.runtime.host import pod_network
+from sidecar.runtime.process.ports import log_address, open_port
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.status_port import Routes
 
 
 def add_pod_ports(

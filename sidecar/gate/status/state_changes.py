@@ -7,7 +7,6 @@ is decided here: the gate compares the deadlines with its clocks for each reques
 import asyncio
 from collections.abc import Callable, Mapping
 
-from sidecar import clock
 from sidecar.audit.write.recorder import Recorder
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Json
@@ -31,7 +30,8 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import Reason
-from sidecar.telemetry.observer import Observer
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry.observer import Observer
 
 # largest envelope in a record, where each quotation mark in it is escaped
 ENVELOPE_MAX_BYTES = 40_000

@@ -1,6 +1,6 @@
 """Serves the status port of a sidecar with the parser and the listener of the proxy.
 
-The other roles use aiohttp (`telemetry/http_server.py`), which would cost each pod 10 MiB.
+The other roles use aiohttp (`runtime/telemetry/http_server.py`), which would cost each pod 10 MiB.
 
 * A connection gets one answer in each turn of the event loop, so it cannot delay the gate.
 * When `CONNECTIONS_MAX` are open, a new connection replaces those whose last request is the oldest,
@@ -16,19 +16,19 @@ import socket
 from collections.abc import Sequence
 from typing import cast
 
-from sidecar import clock
-from sidecar.config.sections import Address, Limits, Proxy
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.processes.system import fd_limit
-from sidecar.proxy.connection_limit import Connections
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.answering_connection import AnsweringConnection
-from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
-from sidecar.proxy.listener import Listener
-from sidecar.proxy.local_reply import date_header
-from sidecar.telemetry import status_port
-from sidecar.telemetry.series import INVALID_REQUESTS
-from sidecar.telemetry.status_port import Response, Routes
+from sidecar.gate import fd_limit
+from sidecar.gate.proxy.connection_limit import Connections
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.answering_connection import AnsweringConnection
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
+from sidecar.gate.proxy.listener import Listener
+from sidecar.gate.proxy.local_reply import date_header
+from sidecar.runtime.config.sections import Address, Limits, Proxy
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import status_port
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS
+from sidecar.runtime.telemetry.status_port import Response, Routes
 
 CONNECTIONS_MAX = fd_limit.STATUS_MAX  # fewer if the process has few file descriptors
 LIMITS = Limits(head_fields=128)

@@ -3,11 +3,11 @@
 import socket
 from contextlib import suppress
 
-from sidecar.config.sections import Address, Proxy, SidecarConfig, UnixAddress
-from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND
-from sidecar.processes.parts.fence_key import fence_key
-from sidecar.processes.parts.shutdown import port_error
-from sidecar.telemetry.sockets import open_sockets
+from sidecar.gate.fence_key import fence_key
+from sidecar.gate.servers import AUTHZ_HTTP, INBOUND
+from sidecar.gate.shutdown import port_error
+from sidecar.runtime.config.sections import Address, Proxy, SidecarConfig, UnixAddress
+from sidecar.runtime.process.sockets import open_sockets
 
 
 class SharedPorts:

@@ -21,27 +21,27 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from sidecar import shared_memory
-from sidecar.config.keys import WORKERS_MAX
-from sidecar.config.read import Loaded
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot
 from sidecar.core.log import checkpoint
 from sidecar.core.reason import Reason
-from sidecar.processes import worker_config
-from sidecar.processes.control_plane import GateParts, run_control_plane
-from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND, log_addresses
-from sidecar.processes.data_plane.shared_ports import SharedPorts
-from sidecar.processes.parts import parent_keys
-from sidecar.processes.reporting.gate_report import WorkerFaults
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.processes.system import cpu_count
-from sidecar.processes.system.signals import Shutdown
-from sidecar.processes.worker_config import WorkerConfig
-from sidecar.processes.worker_supervisor import WorkerSupervisor
-from sidecar.telemetry import logs
-from sidecar.telemetry.aggregation import Figures
+from sidecar.gate import parent_keys
+from sidecar.gate.control_plane import GateParts, run_control_plane
+from sidecar.gate.servers import AUTHZ_HTTP, INBOUND, log_addresses
+from sidecar.gate.status.gate_report import WorkerFaults
+from sidecar.gate.workers import worker_config
+from sidecar.gate.workers.shared_ports import SharedPorts
+from sidecar.gate.workers.worker_config import WorkerConfig
+from sidecar.gate.workers.worker_supervisor import WorkerSupervisor
+from sidecar.runtime.config.keys import WORKERS_MAX
+from sidecar.runtime.config.read import Loaded
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import shared_memory
+from sidecar.runtime.process import cpu_count
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.aggregation import Figures
 
 GRACE_S = 5.0  # for the last records and checkpoint, after drain.delay and drain.timeout
 FOLLOWER = "follower"

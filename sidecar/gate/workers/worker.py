@@ -2,9 +2,9 @@
 
 The process that follows the peers starts the workers and sends them snapshots.
 
-* Snapshots come through shared memory (`sidecar/shared_memory.py`). The worker compares the
-  deadlines with its own clocks for each request. A failure of the other process can therefore only
-  prevent the renewal of a lease, not extend one.
+* Snapshots come through shared memory (`sidecar/runtime/host/shared_memory.py`). The worker
+  compares the deadlines with its own clocks for each request. A failure of the other process can
+  therefore only prevent the renewal of a lease, not extend one.
 * A snapshot that cannot be read is ignored: the worker keeps the previous one until it expires.
 * If the other process ends, the lease stays valid until it expires. Then the worker ends, so that
   it does not occupy the port of a restarted sidecar.
@@ -23,24 +23,22 @@ from collections.abc import Callable, Sequence
 import msgspec
 import uvloop
 
-from sidecar import __version__, clock, escape, shared_memory
+from sidecar import __version__
 from sidecar.audit.news import News
+from sidecar.core import escape
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.gate import Gate, closed_reason
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND, Servers
-from sidecar.processes.parts import audit_log, parent_keys
-from sidecar.processes.parts import shutdown as serving
-from sidecar.processes.parts.audit_log import AuditLog
-from sidecar.processes.parts.fence_key import fence_signer
-from sidecar.processes.parts.state_changes import StateChangeWatcher
-from sidecar.processes.start import finish_start
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import core_files, signals
-from sidecar.processes.system.signals import Shutdown
-from sidecar.processes.worker_config import (
+from sidecar.gate import parent_keys
+from sidecar.gate import shutdown as serving
+from sidecar.gate.fence_key import fence_signer
+from sidecar.gate.recording import audit_log
+from sidecar.gate.recording.audit_log import AuditLog
+from sidecar.gate.servers import AUTHZ_HTTP, INBOUND, Servers
+from sidecar.gate.status.state_changes import StateChangeWatcher
+from sidecar.gate.workers.worker_config import (
     HURRY,
     NEW_CHECKPOINT,
     QUIET_FIGURES_MS,
@@ -50,12 +48,17 @@ from sidecar.processes.worker_config import (
     WorkerStatus,
     receive,
 )
-from sidecar.signer import KeyFileError
-from sidecar.telemetry import aggregation, logs
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.metrics import Metrics
-from sidecar.telemetry.observer import Observer
-from sidecar.telemetry.series import Counter
+from sidecar.runtime.host import clock, shared_memory
+from sidecar.runtime.host.signer import KeyFileError
+from sidecar.runtime.process import core_files, signals
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start import finish_start
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import aggregation, logs
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.metrics import Metrics
+from sidecar.runtime.telemetry.observer import Observer
+from sidecar.runtime.telemetry.series import Counter
 
 EXIT_UNAVAILABLE = 69
 _CHUNK_BYTES = 4096

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import msgspec
 
-from sidecar.config import handover
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.snapshot import HoldKind
-from sidecar.telemetry.aggregation import Figures
+from sidecar.runtime.config import handover
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.telemetry.aggregation import Figures
 
 REPORT_MAX_BYTES = 256 * 1024
 REPORT_S = 0.1

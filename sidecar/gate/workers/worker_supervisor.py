@@ -20,16 +20,16 @@ from pathlib import Path
 import msgspec
 
 import sidecar
-from sidecar import clock, shared_memory
 from sidecar.core.decision.snapshot import Hold
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import BY_CODE, Reason
-from sidecar.processes import worker_config
-from sidecar.processes.worker_config import REPORT_MAX_BYTES, WorkerConfig, WorkerStatus
-from sidecar.telemetry import aggregation as figures
-from sidecar.telemetry import logs
-from sidecar.telemetry.aggregation import Figures
-from sidecar.telemetry.logs import Log
+from sidecar.gate.workers import worker_config
+from sidecar.gate.workers.worker_config import REPORT_MAX_BYTES, WorkerConfig, WorkerStatus
+from sidecar.runtime.host import clock, shared_memory
+from sidecar.runtime.telemetry import aggregation as figures
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.aggregation import Figures
+from sidecar.runtime.telemetry.logs import Log
 
 PAUSE_MIN_S = 0.1
 PAUSE_MAX_S = 5.0
@@ -45,7 +45,7 @@ _ROOT = str(Path(sidecar.__file__).resolve().parents[1])
 _CODE = (
     "import sys; sys.path.insert(0, sys.argv[1]); "
     "from sidecar.__main__ import end_on_signals; end_on_signals(); "
-    "from sidecar.processes.worker import main; sys.exit(main(int(sys.argv[2])))"
+    "from sidecar.gate.workers.worker import main; sys.exit(main(int(sys.argv[2])))"
 )
 
 

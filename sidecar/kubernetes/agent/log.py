@@ -1,10 +1,11 @@
-"""Writes the log lines of the agent, in the format of `telemetry/logs.py` without its imports."""
+"""Writes the log lines of the agent, in the format of `runtime/telemetry/logs.py` without its imports."""
 
 import sys
 import time
 from contextlib import suppress
 
-from sidecar import clock, escape
+from sidecar.core import escape
+from sidecar.runtime.host import clock
 
 
 def write(level: str, event: str, **fields: object) -> None:

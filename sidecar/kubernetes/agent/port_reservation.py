@@ -16,8 +16,8 @@ from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple
 
-from sidecar import pod_network
-from sidecar.pod_network import PodNetwork
+from sidecar.runtime.host import pod_network
+from sidecar.runtime.host.pod_network import PodNetwork
 
 _IP_FREEBIND = 15
 _IPV4_BYTES = 4

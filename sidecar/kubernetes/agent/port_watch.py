@@ -2,9 +2,9 @@
 
 import errno
 
-from sidecar import clock, pod_network
-from sidecar.agent import log, port_reservation
-from sidecar.pod_network import PodNetwork
+from sidecar.kubernetes.agent import log, port_reservation
+from sidecar.runtime.host import clock, pod_network
+from sidecar.runtime.host.pod_network import PodNetwork
 
 CHECK_PERIOD_NS = 5_000_000_000
 ABSENT_AFTER_NS = 30_000_000_000

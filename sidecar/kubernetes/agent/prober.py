@@ -10,10 +10,10 @@ import re
 import socket
 from typing import NamedTuple
 
-from sidecar import clock, pod_network
-from sidecar.agent import grpc_health
-from sidecar.agent.probe_list import Probe
-from sidecar.pod_network import PodNetwork
+from sidecar.kubernetes.agent import grpc_health
+from sidecar.kubernetes.agent.probe_list import Probe
+from sidecar.runtime.host import clock, pod_network
+from sidecar.runtime.host.pod_network import PodNetwork
 
 OK, NOT_REACHABLE, NOT_SERVING, TIMED_OUT = 200, 502, 503, 504
 

@@ -19,12 +19,14 @@ import socket
 import sys
 from collections.abc import Mapping, Sequence
 
-from sidecar import __version__, clock, escape, pod_network
-from sidecar.agent import log, probe_list
-from sidecar.agent.port_watch import PortWatch
-from sidecar.agent.server import Client, Server
-from sidecar.agent.shared_probe import SharedProbe
-from sidecar.pod_network import PodNetwork
+from sidecar import __version__
+from sidecar.core import escape
+from sidecar.kubernetes.agent import log, probe_list
+from sidecar.kubernetes.agent.port_watch import PortWatch
+from sidecar.kubernetes.agent.server import Client, Server
+from sidecar.kubernetes.agent.shared_probe import SharedProbe
+from sidecar.runtime.host import clock, pod_network
+from sidecar.runtime.host.pod_network import PodNetwork
 
 EXIT_USAGE, EXIT_UNAVAILABLE, EXIT_CONFIGURATION = 2, 69, 78
 # The kubelet starts all preStop hooks at once, but the one that sends SIGUSR1 has to start a shell.

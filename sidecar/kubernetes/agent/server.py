@@ -11,7 +11,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import suppress
 
-from sidecar import clock
+from sidecar.runtime.host import clock
 
 CONNECTIONS_MAX = 512  # below the usual limit of 1024 descriptors
 BACKLOG = 4096

@@ -7,10 +7,10 @@ second. The kubelet asks at most once a second, so it never gets the same result
 import threading
 from collections.abc import Callable
 
-from sidecar import clock
-from sidecar.agent import log, prober
-from sidecar.agent.probe_list import Probe
-from sidecar.pod_network import PodNetwork
+from sidecar.kubernetes.agent import log, prober
+from sidecar.kubernetes.agent.probe_list import Probe
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.pod_network import PodNetwork
 
 REUSE_NS = 500_000_000
 

@@ -7,11 +7,11 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import cached_property
 
-from sidecar.cli.check.finding import Finding, list_names
-from sidecar.cli.check.inventory import Document, Inventory, table_at, text_at
-from sidecar.cli.check.kubernetes import installation, workload
-from sidecar.cli.check.kubernetes.namespaces import DEBUG_LABEL, Namespace, Namespaces
-from sidecar.injector import injection, names, pod_shape
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.deployment.inventory import Document, Inventory, table_at, text_at
+from sidecar.kubernetes.checks import installation, workload
+from sidecar.kubernetes.checks.namespaces import DEBUG_LABEL, Namespace, Namespaces
+from sidecar.kubernetes.injector import injection, names, pod_shape
 
 _NAMESPACE_POLICY = "epochgate-namespaces"
 POLICIES = (

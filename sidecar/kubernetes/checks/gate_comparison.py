@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from sidecar.cli.check.kubernetes.installation import Installation, admission_rules
-from sidecar.cli.check.kubernetes.pod_fields import PROBES, Container, Pod, at, containers
+from sidecar.kubernetes.checks.installation import Installation, admission_rules
+from sidecar.kubernetes.checks.pod_fields import PROBES, Container, Pod, at, containers
 
 _MESSAGE_PATH = "/dev/termination-log"
 

@@ -5,11 +5,11 @@ import json
 from dataclasses import dataclass, replace
 from typing import Any
 
-from sidecar.cli import bundled_files
-from sidecar.cli.check.inventory import Document, Inventory, text_at
-from sidecar.cli.check.kubernetes.pod_fields import Container, Pod, at, containers
-from sidecar.injector import manifest_yaml, names, template
-from sidecar.injector.template import Template
+from sidecar.deployment.inventory import Document, Inventory, text_at
+from sidecar.kubernetes.checks.pod_fields import Container, Pod, at, containers
+from sidecar.kubernetes.injector import manifest_yaml, names, template
+from sidecar.kubernetes.injector.template import Template
+from sidecar.runtime.host import bundled_files
 
 POD_POLICY = "epochgate-pods"
 TRUST_ANNOTATION = f"{names.PREFIX}trust"

@@ -2,9 +2,9 @@
 
 from dataclasses import dataclass, field
 
-from sidecar.cli.check.inventory import Inventory, table_at
-from sidecar.cli.check.kubernetes.pod_fields import entries
-from sidecar.injector import names
+from sidecar.deployment.inventory import Inventory, table_at
+from sidecar.kubernetes.checks.pod_fields import entries
+from sidecar.kubernetes.injector import names
 
 DEBUG_LABEL = f"{names.PREFIX}debug"
 _SERVICES = f"{names.PREFIX}services"

@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterator
 
-from sidecar.cli.check.inventory import Inventory, parse, table_at, tables_at, text_at
-from sidecar.cli.check.kubernetes import pod_rules
-from sidecar.cli.check.kubernetes.installation import Installation
-from sidecar.cli.check.kubernetes.pod_fields import (
+from sidecar.deployment.inventory import Inventory, parse, table_at, tables_at, text_at
+from sidecar.kubernetes.checks import pod_rules
+from sidecar.kubernetes.checks.installation import Installation
+from sidecar.kubernetes.checks.pod_fields import (
     Container,
     Pod,
     at,
@@ -16,7 +16,7 @@ from sidecar.cli.check.kubernetes.pod_fields import (
     variables,
     words,
 )
-from sidecar.cli.check.kubernetes.workload import Workload, is_selected, is_server
+from sidecar.kubernetes.checks.workload import Workload, is_selected, is_server
 
 _GATE_PORTS = (17001, 17002, 17003, 17011)
 _PROXY = re.compile(r"envoy|nginx|caddy|traefik")

@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from sidecar.cli.check.kubernetes import gate_comparison
-from sidecar.cli.check.kubernetes.installation import Installation, admission_rules
-from sidecar.cli.check.kubernetes.namespaces import Namespace
-from sidecar.cli.check.kubernetes.pod_fields import (
+from sidecar.kubernetes.checks import gate_comparison
+from sidecar.kubernetes.checks.installation import Installation, admission_rules
+from sidecar.kubernetes.checks.namespaces import Namespace
+from sidecar.kubernetes.checks.pod_fields import (
     PROBES,
     Container,
     Pod,
@@ -22,7 +22,7 @@ from sidecar.cli.check.kubernetes.pod_fields import (
     is_in_ranges,
     repository,
 )
-from sidecar.injector import names
+from sidecar.kubernetes.injector import names
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,9 +5,9 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from sidecar.cli.check.inventory import Document, Inventory, table_at, tables_at, text_at
-from sidecar.cli.check.kubernetes.pod_fields import Container, Pod, at, containers, without_nulls
-from sidecar.injector import workloads
+from sidecar.deployment.inventory import Document, Inventory, table_at, tables_at, text_at
+from sidecar.kubernetes.checks.pod_fields import Container, Pod, at, containers, without_nulls
+from sidecar.kubernetes.injector import workloads
 
 _SERVER = re.compile(
     r"(?<![a-z])(vllm|sglang|text-generation-inference|text-embeddings-inference|tritonserver|"

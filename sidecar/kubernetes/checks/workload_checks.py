@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from sidecar.cli.check.finding import Finding, list_names
-from sidecar.cli.check.inventory import Inventory, table_at, tables_at, text_at
-from sidecar.cli.check.kubernetes import installation, own_sidecar, pod_rules, workload
-from sidecar.cli.check.kubernetes.installation import TRUST_ANNOTATION, Installation
-from sidecar.cli.check.kubernetes.namespaces import Namespace, Namespaces
-from sidecar.cli.check.kubernetes.pod_fields import (
+from sidecar.deployment.finding import Finding, list_names
+from sidecar.deployment.inventory import Inventory, table_at, tables_at, text_at
+from sidecar.kubernetes.checks import installation, own_sidecar, pod_rules, workload
+from sidecar.kubernetes.checks.installation import TRUST_ANNOTATION, Installation
+from sidecar.kubernetes.checks.namespaces import Namespace, Namespaces
+from sidecar.kubernetes.checks.pod_fields import (
     SHAPE_ERRORS,
     Pod,
     at,
@@ -19,9 +19,9 @@ from sidecar.cli.check.kubernetes.pod_fields import (
     repository,
     words,
 )
-from sidecar.cli.check.kubernetes.workload import Workload
-from sidecar.injector import injection, names, pod_shape
-from sidecar.injector.template import Mode
+from sidecar.kubernetes.checks.workload import Workload
+from sidecar.kubernetes.injector import injection, names, pod_shape
+from sidecar.kubernetes.injector.template import Mode
 
 GATED_BY = f"{names.PREFIX}gated-by"
 _LABEL = f"{names.GATE_LABEL}={names.GATE_REQUIRED}"

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar import bounded_read
-from sidecar.config import units, yaml_document
-from sidecar.config.credential_files import ServerTlsFiles
-from sidecar.config.problem import ConfigError, Problem, suggestion
-from sidecar.config.sections import Address
-from sidecar.config.yaml_document import Node, Scalar, Table
+from sidecar.runtime.config import units, yaml_document
+from sidecar.runtime.config.credential_files import ServerTlsFiles
+from sidecar.runtime.config.problem import ConfigError, Problem, suggestion
+from sidecar.runtime.config.sections import Address
+from sidecar.runtime.config.yaml_document import Node, Scalar, Table
+from sidecar.runtime.host import bounded_read
 
 KIND = "InjectorConfig"
 

@@ -7,8 +7,8 @@ so a second injection has nothing to undo.
 import re
 from collections.abc import Iterable, Iterator
 
-from sidecar.injector.template import Object
-from sidecar.pod_network import AGENT_PORT
+from sidecar.kubernetes.injector.template import Object
+from sidecar.runtime.host.pod_network import AGENT_PORT
 
 _PROBES = ("startup", "liveness", "readiness")
 _SLEEP_PATH = re.compile(r"/drained/[^/]+/sleep/([0-9]{1,9})")

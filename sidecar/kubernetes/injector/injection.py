@@ -8,9 +8,9 @@ import copy
 import re
 from collections.abc import Mapping
 
-from sidecar.injector import handlers, istio_probes, names
-from sidecar.injector.pod_shape import check_shape
-from sidecar.injector.template import Mode, Object, Template, fill
+from sidecar.kubernetes.injector import handlers, istio_probes, names
+from sidecar.kubernetes.injector.pod_shape import check_shape
+from sidecar.kubernetes.injector.template import Mode, Object, Template, fill
 
 _SERVICE_LABELS = (names.SERVICE_LABEL, "app.kubernetes.io/name", "app")
 SERVICE_PATTERN = r"[a-z0-9][a-z0-9._-]{0,62}"

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from sidecar.injector.template import Object
+from sidecar.kubernetes.injector.template import Object
 
 _PROXY = "istio-proxy"
 _VARIABLE = "ISTIO_KUBE_APP_PROBERS"

@@ -10,8 +10,8 @@ from typing import Any
 
 import yaml
 
-from sidecar.config.as_written import yaml_limits
-from sidecar.config.as_written.white_space import TabTolerantLoader
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.config.as_written.white_space import TabTolerantLoader
 
 _TAG = "tag:yaml.org,2002:"
 _TRUE = ("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON")

@@ -2,8 +2,15 @@
 
 from collections.abc import Iterator
 
-from sidecar.telemetry import process_metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Buckets, Counter, Gauge, Histogram, Metric
+from sidecar.runtime.telemetry import process_metrics
+from sidecar.runtime.telemetry.series import (
+    INVALID_REQUESTS,
+    Buckets,
+    Counter,
+    Gauge,
+    Histogram,
+    Metric,
+)
 
 RESULTS = ("injected", "unchanged", "refused", "invalid", "overloaded")
 

@@ -9,20 +9,21 @@ from pathlib import Path
 
 from aiohttp import web
 
-from sidecar import __version__, bounded_read, clock
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.sections import Address, Proxy
-from sidecar.injector import config, template
-from sidecar.injector.metrics import InjectorMetrics
-from sidecar.injector.template import Template
-from sidecar.injector.webhook import Webhook
-from sidecar.processes.parts.credential_renewal import renewing_context
-from sidecar.processes.parts.ports import listen
-from sidecar.processes.start import finish_start
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.telemetry import http_server, logs, status_port
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.sockets import open_sockets
+from sidecar import __version__
+from sidecar.kubernetes.injector import config, template
+from sidecar.kubernetes.injector.metrics import InjectorMetrics
+from sidecar.kubernetes.injector.template import Template
+from sidecar.kubernetes.injector.webhook import Webhook
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.sections import Address, Proxy
+from sidecar.runtime.host import bounded_read, clock
+from sidecar.runtime.process.credential_renewal import renewing_context
+from sidecar.runtime.process.ports import listen
+from sidecar.runtime.process.sockets import open_sockets
+from sidecar.runtime.process.start import finish_start
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import http_server, logs, status_port
+from sidecar.runtime.telemetry.logs import Log
 
 
 async def run_injector(path: Path) -> None:

@@ -6,7 +6,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from sidecar.injector import manifest_yaml
+from sidecar.kubernetes.injector import manifest_yaml
 
 Mode = Literal["redirect", "port"]
 MODES: tuple[Mode, ...] = ("redirect", "port")

@@ -16,12 +16,12 @@ import msgspec
 from aiohttp import web
 
 from sidecar.core.instant import Now
-from sidecar.injector import json_patch, workloads
-from sidecar.injector.injection import PodRefusedError, inject
-from sidecar.injector.metrics import InjectorMetrics
-from sidecar.injector.template import MODES, Mode, Object, Template
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.kubernetes.injector import json_patch, workloads
+from sidecar.kubernetes.injector.injection import PodRefusedError, inject
+from sidecar.kubernetes.injector.metrics import InjectorMetrics
+from sidecar.kubernetes.injector.template import MODES, Mode, Object, Template
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 BODY_MAX_BYTES = 4 * 1024 * 1024  # the API server accepts 3 MiB
 BUFFERED_MAX_BYTES = 32 * 1024 * 1024  # of all requests together

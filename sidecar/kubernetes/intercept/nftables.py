@@ -20,8 +20,8 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from sidecar import escape
-from sidecar.config.sections import Address, PortRange, SidecarConfig
+from sidecar.core import escape
+from sidecar.runtime.config.sections import Address, PortRange, SidecarConfig
 
 TABLE = "inet epochgate"
 SERVICE = "set service"

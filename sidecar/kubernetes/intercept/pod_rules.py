@@ -19,9 +19,9 @@ linkerd.io/2/reference/iptables/; Linkerd's chart, partials/templates/_network-v
 
 from collections.abc import Iterable
 
-from sidecar import pod_network
-from sidecar.cli.intercept.nftables import Line, make_chain, make_port_set, subtract_ranges
-from sidecar.pod_network import AGENT_PORT, MESH_PORTS, MESH_USERS, STATUS_PORT
+from sidecar.kubernetes.intercept.nftables import Line, make_chain, make_port_set, subtract_ranges
+from sidecar.runtime.host import pod_network
+from sidecar.runtime.host.pod_network import AGENT_PORT, MESH_PORTS, MESH_USERS, STATUS_PORT
 
 _ALL_PORTS = ((1, 65_535),)
 _OUTSIDE = 'iifname != "lo"'

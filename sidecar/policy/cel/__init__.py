@@ -6,7 +6,7 @@ tree; `translation` converts it to code, or refuses what is outside the supporte
 policies are built, and not where they are evaluated.
 """
 
-from sidecar.cli.cel.compiler import compile_expression
-from sidecar.cli.cel.error import CelError
+from sidecar.policy.cel.compiler import compile_expression
+from sidecar.policy.cel.error import CelError
 
 __all__ = ["CelError", "compile_expression"]

@@ -7,18 +7,18 @@ makes is run on this code.
 import sys
 from collections.abc import Mapping
 
-from sidecar.cli.cel import precompiled, tree
-from sidecar.cli.cel.complaint import explain_complaint
-from sidecar.cli.cel.error import CelError
-from sidecar.cli.cel.hint import limit_hint
-from sidecar.cli.cel.translation import RefusedError, Translation
-from sidecar.cli.cel.tree import Checked
-from sidecar.cli.cel.wire import WireError
-from sidecar.cli.output import console as terminal
+from sidecar import terminal
 from sidecar.core.rules.expression.checking import CodeError, check_code
 from sidecar.core.rules.expression.value_types import Type
 from sidecar.core.rules.policy_body import ExpressionBody
-from sidecar.installation import install_command
+from sidecar.policy.cel import precompiled, tree
+from sidecar.policy.cel.complaint import explain_complaint
+from sidecar.policy.cel.error import CelError
+from sidecar.policy.cel.hint import limit_hint
+from sidecar.policy.cel.translation import RefusedError, Translation
+from sidecar.policy.cel.tree import Checked
+from sidecar.policy.cel.wire import WireError
+from sidecar.runtime.host.installation import install_command
 
 # cel-expr-python 0.1.4 has no wheel for newer versions of Python.
 _TOO_NEW = " (if it is not found, use Python 3.14)" if sys.version_info >= (3, 15) else ""
@@ -37,7 +37,7 @@ def compile_expression(text: str, names: Mapping[str, Type]) -> tuple[Expression
         CliError: The extra `policy` is not installed, and no shipped policy has the expression.
     """
     try:
-        from sidecar.cli.cel import library  # noqa: PLC0415  # an optional dependency
+        from sidecar.policy.cel import library  # noqa: PLC0415  # an optional dependency
     except ModuleNotFoundError:
         if found := precompiled.find(text, names):
             return found

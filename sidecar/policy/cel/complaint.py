@@ -8,8 +8,8 @@ import difflib
 import re
 from collections.abc import Callable, Collection
 
-from sidecar.cli.cel.error import CelError
-from sidecar.cli.cel.hint import TABLE, function_text
+from sidecar.policy.cel.error import CelError
+from sidecar.policy.cel.hint import TABLE, function_text
 
 _FIRST = re.compile(r"ERROR: <input>:(\d+):(\d+): (.*?)(?:\n \| |\Z)", re.DOTALL)
 

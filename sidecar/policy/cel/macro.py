@@ -10,7 +10,7 @@ definition describes the macros.
 
 from dataclasses import dataclass
 
-from sidecar.cli.cel.tree import Call, Constant, Fold, Ident, ListOf, Node
+from sidecar.policy.cel.tree import Call, Constant, Fold, Ident, ListOf, Node
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,9 +10,12 @@ Rules:
 
 from collections.abc import Callable, Mapping
 
-from sidecar.cli.cel import macro
-from sidecar.cli.cel.hint import FORMS, explain_overload
-from sidecar.cli.cel.tree import (
+from sidecar.core.rules.expression.environment import DECLARED
+from sidecar.core.rules.expression.overload import OVERLOADS
+from sidecar.core.rules.expression.value_types import NODES_MAX, Type
+from sidecar.policy.cel import macro
+from sidecar.policy.cel.hint import FORMS, explain_overload
+from sidecar.policy.cel.tree import (
     Call,
     Checked,
     Constant,
@@ -23,9 +26,6 @@ from sidecar.cli.cel.tree import (
     Node,
     Select,
 )
-from sidecar.core.rules.expression.environment import DECLARED
-from sidecar.core.rules.expression.overload import OVERLOADS
-from sidecar.core.rules.expression.value_types import NODES_MAX, Type
 
 _ROOTS = {name.partition(".")[0] for name in DECLARED} | {"variables"}
 

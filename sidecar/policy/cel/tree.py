@@ -6,7 +6,7 @@ The form is defined by `cel/expr/checked.proto` and `syntax.proto` of cel-spec.
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from sidecar.cli.cel.wire import Message, WireError, decode_text, decode_varints
+from sidecar.policy.cel.wire import Message, WireError, decode_text, decode_varints
 
 TYPE_URL = "type.googleapis.com/cel.expr.CheckedExpr"
 

@@ -30,10 +30,10 @@ from sidecar.core.rules.policy_body import (
     RolloutBody,
     RuleBody,
 )
-from sidecar.explain.policy import clause_names, effect
-from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of, drain_ms
-from sidecar.explain.policy.overlap import OverlapIndex, RulePairs
-from sidecar.explain.policy.wording import difference_to_text, to_text
+from sidecar.policy.diff import clause_names, effect
+from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of, drain_ms
+from sidecar.policy.diff.overlap import OverlapIndex, RulePairs
+from sidecar.policy.diff.wording import difference_to_text, to_text
 
 SWAPPED_PAIRS_MAX = 100_000  # reversing the order of 448 rules swaps more
 

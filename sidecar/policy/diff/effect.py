@@ -20,7 +20,7 @@ from msgspec import UNSET, UnsetType
 from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy_body import DrainBody, ExpressionBody, RuleBody, Runs, ValidationBody
 from sidecar.core.rules.rule import names_websocket
-from sidecar.explain.policy.overlap import RulePairs, covers
+from sidecar.policy.diff.overlap import RulePairs, covers
 
 
 class Effect(Enum):

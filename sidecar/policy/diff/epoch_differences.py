@@ -10,10 +10,10 @@ from dataclasses import dataclass, replace
 from sidecar.authority.signing import epoch_diff
 from sidecar.authority.signing.epoch_plan import NO_ENTRIES, EpochPlan, LostBlobError
 from sidecar.authority.signing.service_entries import changed_services
-from sidecar.explain.policy import effect
-from sidecar.explain.policy.differences import Change, compare_bytes
-from sidecar.explain.policy.effect import EITHER, LOOSENS, TIGHTENS, Effect
-from sidecar.explain.policy.route_differences import compare_routes
+from sidecar.policy.diff import effect
+from sidecar.policy.diff.differences import Change, compare_bytes
+from sidecar.policy.diff.effect import EITHER, LOOSENS, TIGHTENS, Effect
+from sidecar.policy.diff.route_differences import compare_routes
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,9 +3,9 @@
 from typing import NamedTuple
 
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.explain.policy.differences import Change
-from sidecar.explain.policy.effect import Effect
-from sidecar.explain.policy.epoch_differences import compare_epochs
+from sidecar.policy.diff.differences import Change
+from sidecar.policy.diff.effect import Effect
+from sidecar.policy.diff.epoch_differences import compare_epochs
 
 VALUE_MAX = 120  # characters of a value, or of a list of services
 

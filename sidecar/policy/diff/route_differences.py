@@ -13,9 +13,9 @@ from msgspec import UNSET
 
 from sidecar.core import canonical
 from sidecar.core.rules.routes import MAX_BYTES, RouteTableBody
-from sidecar.explain.policy.differences import Change
-from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, Effect, inverse
-from sidecar.explain.policy.wording import difference_to_text, to_text
+from sidecar.policy.diff.differences import Change
+from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, Effect, inverse
+from sidecar.policy.diff.wording import difference_to_text, to_text
 
 
 def compare_routes(old: bytes, new: bytes) -> list[Change]:

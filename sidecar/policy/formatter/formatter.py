@@ -5,7 +5,7 @@ from typing import Any
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from sidecar.cli.policy.formatter import yaml_tree, yaml_writer
+from sidecar.policy.formatter import yaml_tree, yaml_writer
 
 __all__ = ["UnformattableError", "format_manifest"]
 
@@ -21,7 +21,7 @@ def format_manifest(text: str, schema: dict[str, Any]) -> str:
     does not change it.
 
     Args:
-        text: YAML that `config/yaml_document` accepts.
+        text: YAML that `runtime/config/yaml_document` accepts.
         schema: The schema of its kind, which determines the order of keys; unknown keys come last.
 
     Raises:

@@ -20,8 +20,8 @@ from dataclasses import dataclass, field
 import yaml
 from yaml.nodes import CollectionNode, MappingNode, Node, ScalarNode
 
-from sidecar.config.as_written import yaml_limits
-from sidecar.config.as_written.white_space import NO_BREAK_SPACE, TabTolerantLoader
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.config.as_written.white_space import NO_BREAK_SPACE, TabTolerantLoader
 
 LITERAL = ("|", ">")
 _OTHER_LINE_END = re.compile("[\x85\u2028\u2029\ufeff]")  # the parsers count these differently

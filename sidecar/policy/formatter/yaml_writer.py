@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 from yaml.nodes import MappingNode, Node, ScalarNode
 
-from sidecar.cli.policy.formatter.yaml_tree import Entry, File
+from sidecar.policy.formatter.yaml_tree import Entry, File
 
 Schema = dict[str, Any]
 

@@ -13,10 +13,19 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Any, cast, get_args
 
-from sidecar.cli.manifests import case_body, schema_parts
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.server import SERVERS
-from sidecar.cli.manifests.value_types import (
+from sidecar.core.decision.partial_halts import PARTIAL_KINDS
+from sidecar.core.instant import WallMs
+from sidecar.core.lease.lease import Freshness
+from sidecar.core.objects.halt import Scope
+from sidecar.core.reason import BY_CODE
+from sidecar.core.request.head import Header
+from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
+from sidecar.core.rules.policy_body import DURATION_MAX_MS, Method
+from sidecar.core.rules.routes import RouteTable
+from sidecar.policy.manifests import case_body, schema_parts
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.server import SERVERS
+from sidecar.policy.manifests.value_types import (
     ValueType,
     flag,
     list_of,
@@ -29,18 +38,9 @@ from sidecar.cli.manifests.value_types import (
     typed,
     words,
 )
-from sidecar.config.as_written import spellings
-from sidecar.config.yaml_document import Node, Scalar, Table
-from sidecar.core.decision.partial_halts import PARTIAL_KINDS
-from sidecar.core.instant import WallMs
-from sidecar.core.lease.lease import Freshness
-from sidecar.core.objects.halt import Scope
-from sidecar.core.reason import BY_CODE
-from sidecar.core.request.head import Header
-from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
-from sidecar.core.rules.policy_body import DURATION_MAX_MS, Method
-from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.yaml_document import Node, Scalar, Table
 
 KIND = "GatePolicyTest"
 LEASES = ("live", "none")

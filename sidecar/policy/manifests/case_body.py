@@ -11,10 +11,10 @@ import hashlib
 import json
 import re
 
-from sidecar.cli.manifests.manifest import ManifestReader, join_path
-from sidecar.cli.manifests.value_types import ValueType
-from sidecar.config.yaml_document import Items, Node, Scalar, Table
-from sidecar.explain.replay.fixture import Body
+from sidecar.policy.manifests.manifest import ManifestReader, join_path
+from sidecar.policy.manifests.value_types import ValueType
+from sidecar.policy.replay.fixture import Body
+from sidecar.runtime.config.yaml_document import Items, Node, Scalar, Table
 
 _LITERAL = re.compile(r"true|false|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][-+]?[0-9]+)?")
 _FIELD_NAME = re.compile(r'[^"\\\r\n]+')

@@ -11,15 +11,15 @@ Rules:
 
 import re
 
-from sidecar.cli import cel
-from sidecar.cli.manifests import schema_parts
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.value_types import ValueType
-from sidecar.config.yaml_document import Node
 from sidecar.core.rules.expression.environment import DECLARED, VARIABLES
 from sidecar.core.rules.expression.value_types import BOOL, INT, STRING, Type
 from sidecar.core.rules.policy_body import TEXT_MAX, ExpressionBody
-from sidecar.explain.policy.clause_names import CALL_NAMES
+from sidecar.policy import cel
+from sidecar.policy.diff.clause_names import CALL_NAMES
+from sidecar.policy.manifests import schema_parts
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.value_types import ValueType
+from sidecar.runtime.config.yaml_document import Node
 
 # Replaces an invalid expression, so that reading can continue.
 _NOTHING = ExpressionBody(code=[], text=" ")

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from pathlib import Path
 
-from sidecar import file_kind
-from sidecar.cli.manifests import manifest
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.config.problem import Problem
-from sidecar.config.yaml_document import Scalar, Table
+from sidecar.policy.manifests import manifest
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.yaml_document import Scalar, Table
+from sidecar.runtime.host import file_kind
 
 _SUFFIXES = (".yaml", ".yml")
 _GROUP = "epochgate.io/"

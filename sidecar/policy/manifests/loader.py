@@ -12,18 +12,18 @@ Rules:
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
-from sidecar import saved_text
-from sidecar.cli.manifests import manifest, unmatchable_rules
-from sidecar.cli.manifests import policy as policy_file
-from sidecar.cli.manifests import profile as profile_file
-from sidecar.cli.manifests import routes as routes_file
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.config.problem import Problem, first_problems
-from sidecar.config.yaml_document import Node, Table
 from sidecar.core import canonical
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.policy_body import PolicyBody
+from sidecar.policy.manifests import manifest, unmatchable_rules
+from sidecar.policy.manifests import policy as policy_file
+from sidecar.policy.manifests import profile as profile_file
+from sidecar.policy.manifests import routes as routes_file
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.runtime.config.problem import Problem, first_problems
+from sidecar.runtime.config.yaml_document import Node, Table
+from sidecar.runtime.host import saved_text
 
 POLICY = policy_file.KIND
 ROUTES = routes_file.KIND

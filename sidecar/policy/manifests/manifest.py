@@ -16,13 +16,13 @@ from typing import Any
 
 import msgspec
 
-from sidecar import bounded_read, file_kind
-from sidecar.cli.output import console as text
-from sidecar.config import units, yaml_document
-from sidecar.config.as_written import spellings
-from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem, first_problems
-from sidecar.config.yaml_document import Items, Node, Scalar, Table
+from sidecar import terminal as text
 from sidecar.core.canonical import Name
+from sidecar.runtime.config import units, yaml_document
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.problem import PROBLEMS_MAX, ConfigError, Problem, first_problems
+from sidecar.runtime.config.yaml_document import Items, Node, Scalar, Table
+from sidecar.runtime.host import bounded_read, file_kind
 
 API_VERSION = "epochgate.io/v1alpha1"
 

@@ -15,26 +15,6 @@ from typing import Any
 
 from msgspec import UNSET, UnsetType
 
-from sidecar.cli.manifests import manifest, rules, sources
-from sidecar.cli.manifests.expressions import Expressions, string
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.value_types import (
-    ValueType,
-    constant,
-    duration,
-    flag,
-    header_name,
-    list_of,
-    mapping,
-    name,
-    nonempty_list_of,
-    number,
-    text,
-    typed,
-    words,
-)
-from sidecar.config.problem import Problem
-from sidecar.config.yaml_document import Items, Node, Table
 from sidecar.core.request import credential_headers
 from sidecar.core.rules import audit_policy, clause_check, policy_body
 from sidecar.core.rules.audit_policy import AuditPolicyBody
@@ -50,6 +30,26 @@ from sidecar.core.rules.policy_body import (
     RuleBody,
     VariableBody,
 )
+from sidecar.policy.manifests import manifest, rules, sources
+from sidecar.policy.manifests.expressions import Expressions, string
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.value_types import (
+    ValueType,
+    constant,
+    duration,
+    flag,
+    header_name,
+    list_of,
+    mapping,
+    name,
+    nonempty_list_of,
+    number,
+    text,
+    typed,
+    words,
+)
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.yaml_document import Items, Node, Table
 
 KIND = "GatePolicy"
 QUORUM_MAX = 100

@@ -1,11 +1,11 @@
 """Profiles as YAML: the tables of their keys, and their conversion to signed bodies."""
 
-from sidecar.cli.manifests import manifest
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.rules import in_flight
-from sidecar.cli.manifests.value_types import duration, mapping, number, words
-from sidecar.config.yaml_document import Node, Table
 from sidecar.core.rules import profile
+from sidecar.policy.manifests import manifest
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.rules import in_flight
+from sidecar.policy.manifests.value_types import duration, mapping, number, words
+from sidecar.runtime.config.yaml_document import Node, Table
 
 KIND = "Profile"
 

@@ -2,10 +2,13 @@
 
 from msgspec.structs import replace
 
-from sidecar.cli.manifests import manifest, schema_parts
-from sidecar.cli.manifests.manifest import ManifestReader, join_path
-from sidecar.cli.manifests.rules import PATHS
-from sidecar.cli.manifests.value_types import (
+from sidecar.core import canonical
+from sidecar.core.rules import routes
+from sidecar.core.rules.served_models import ModelName, ServedModelBody
+from sidecar.policy.manifests import manifest, schema_parts
+from sidecar.policy.manifests.manifest import ManifestReader, join_path
+from sidecar.policy.manifests.rules import PATHS
+from sidecar.policy.manifests.value_types import (
     ValueType,
     header_name,
     list_of,
@@ -15,11 +18,8 @@ from sidecar.cli.manifests.value_types import (
     text_of,
     typed,
 )
-from sidecar.config import units
-from sidecar.config.yaml_document import Node, Scalar, Table
-from sidecar.core import canonical
-from sidecar.core.rules import routes
-from sidecar.core.rules.served_models import ModelName, ServedModelBody
+from sidecar.runtime.config import units
+from sidecar.runtime.config.yaml_document import Node, Scalar, Table
 
 KIND = "RouteTable"
 

@@ -5,23 +5,6 @@ from typing import Annotated, Literal
 
 import msgspec
 
-from sidecar.cli.manifests import schema_parts, unmatchable_rules
-from sidecar.cli.manifests.expressions import boolean, string
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.value_types import (
-    ValueType,
-    duration,
-    header_name,
-    list_of,
-    mapping,
-    name,
-    nonempty_list_of,
-    typed,
-    words,
-)
-from sidecar.config.as_written import spellings
-from sidecar.config.problem import Problem
-from sidecar.config.yaml_document import Node, Table
 from sidecar.core.rules import path_patterns
 from sidecar.core.rules.policy_body import (
     DRAIN_MAX_MS,
@@ -33,6 +16,23 @@ from sidecar.core.rules.policy_body import (
     RuleBody,
     ValidationBody,
 )
+from sidecar.policy.manifests import schema_parts, unmatchable_rules
+from sidecar.policy.manifests.expressions import boolean, string
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.value_types import (
+    ValueType,
+    duration,
+    header_name,
+    list_of,
+    mapping,
+    name,
+    nonempty_list_of,
+    typed,
+    words,
+)
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.yaml_document import Node, Table
 
 VALUE_RULE = "printable ASCII without spaces at either end"
 

@@ -13,14 +13,14 @@ schema refuses it where it requires a text. The reader accepts it.
 
 from collections.abc import Mapping
 
-from sidecar.cli.manifests import case, policy, profile, routes
-from sidecar.cli.manifests.manifest import API_VERSION
-from sidecar.cli.manifests.schema_parts import (
+from sidecar.policy.manifests import case, policy, profile, routes
+from sidecar.policy.manifests.manifest import API_VERSION
+from sidecar.policy.manifests.schema_parts import (
     Schema,
     mapping,
     name,
 )
-from sidecar.config.json_schema import DIALECT
+from sidecar.runtime.config.json_schema import DIALECT
 
 
 def schema(kind: str) -> Schema:

@@ -7,10 +7,10 @@ import re
 from collections.abc import Mapping
 from typing import Any, get_args
 
-from sidecar.cli.manifests.manifest import NAME_RULE
-from sidecar.config.as_written import spellings
 from sidecar.core import canonical
 from sidecar.core.rules import policy_body
+from sidecar.policy.manifests.manifest import NAME_RULE
+from sidecar.runtime.config.as_written import spellings
 
 Schema = dict[str, Any]
 FIELD_RULE = "a header name in lower case"

@@ -8,9 +8,9 @@ below a prefix. `ANY` stands for all methods, and `WS` for the handshake of a We
 import re
 from dataclasses import dataclass
 
-from sidecar.cli.manifests import schema_parts
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.value_types import (
+from sidecar.policy.manifests import schema_parts
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.value_types import (
     ValueType,
     list_of,
     mapping,
@@ -18,7 +18,7 @@ from sidecar.cli.manifests.value_types import (
     text,
     words,
 )
-from sidecar.config.yaml_document import Node
+from sidecar.runtime.config.yaml_document import Node
 
 ANY, WEBSOCKET = "ANY", "WS"
 METHODS = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")

@@ -4,8 +4,15 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.cli.manifests.value_types import (
+from sidecar.core.request import source_body
+from sidecar.core.request.source_body import (
+    ModelBody,
+    SourceBody,
+    SpellingBody,
+    ToolsBody,
+)
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.policy.manifests.value_types import (
     ValueType,
     constant,
     flag,
@@ -16,15 +23,8 @@ from sidecar.cli.manifests.value_types import (
     typed,
     words,
 )
-from sidecar.config.as_written import spellings
-from sidecar.config.yaml_document import Node, Table
-from sidecar.core.request import source_body
-from sidecar.core.request.source_body import (
-    ModelBody,
-    SourceBody,
-    SpellingBody,
-    ToolsBody,
-)
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.yaml_document import Node, Table
 
 
 def _switch(about: str) -> ValueType:

@@ -9,11 +9,11 @@ Parts of a policy that would record credentials are treated in the same way.
 import re
 from collections.abc import Iterator
 
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.core import canonical
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
-from sidecar.proxy.http1.request_parser import DENIED_METHODS, METHODS, TARGET
+from sidecar.gate.proxy.http1.request_parser import DENIED_METHODS, METHODS, TARGET
 
 AUDIT = "audit: "  # begins the line about a credential
 _NOT_IN_PATHS = re.compile(r'["<>\\{}\x7f]')
@@ -70,7 +70,7 @@ def find_problems(raw: bytes) -> list[str]:
 def print_warnings(where: object, raw: bytes) -> None:
     """Print a warning for each such rule, for a file that may have been signed already."""
     for problem in find_problems(raw):
-        console.print_text(f"warning: {where}: {problem}", err=True)
+        terminal.print_text(f"warning: {where}: {problem}", err=True)
 
 
 def _begin(kind: str) -> bytes:

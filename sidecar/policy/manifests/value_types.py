@@ -16,13 +16,13 @@ from typing import Any
 
 import msgspec
 
-from sidecar.cli.manifests import schema_parts
-from sidecar.cli.manifests.manifest import ManifestReader, join_path
-from sidecar.cli.manifests.schema_parts import FIELD_RULE, Schema
-from sidecar.config.as_written import spellings
-from sidecar.config.yaml_document import Items, Node, Table
 from sidecar.core.canonical import FieldName
 from sidecar.core.rules.policy_body import DURATION_MAX_MS
+from sidecar.policy.manifests import schema_parts
+from sidecar.policy.manifests.manifest import ManifestReader, join_path
+from sidecar.policy.manifests.schema_parts import FIELD_RULE, Schema
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.yaml_document import Items, Node, Table
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,18 +40,18 @@ from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.policy import MAX_BYTES, Policy, PolicyBody
 from sidecar.core.rules.policy_body import BudgetsBody
 from sidecar.core.rules.routes import EXEMPT_METHODS, RouteTable
-from sidecar.explain.policy import clause_names
-from sidecar.explain.replay.fixture import Fixture
-from sidecar.explain.replay.flips import Group, Kind
-from sidecar.explain.replay.partial_request import (
+from sidecar.policy.diff import clause_names
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.policy.replay.flips import Group, Kind
+from sidecar.policy.replay.partial_request import (
     AnyRoute,
     PartialRequest,
     UnrecordedError,
     read_value,
 )
-from sidecar.explain.replay.recorded_invocation import UNRECORDED, RecordedInvocation
-from sidecar.explain.replay.recorded_request import RecordedRequest
-from sidecar.explain.replay.request_shape import headers_of, is_handshake, names_of
+from sidecar.policy.replay.recorded_invocation import UNRECORDED, RecordedInvocation
+from sidecar.policy.replay.recorded_request import RecordedRequest
+from sidecar.policy.replay.request_shape import headers_of, is_handshake, names_of
 
 CACHE_MAX = 65_536  # entries
 

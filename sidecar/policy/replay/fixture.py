@@ -22,7 +22,7 @@ from sidecar.core.rules import policy_body
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
 from sidecar.core.rules.policy import MEDIA_TYPE, Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay import written_request
+from sidecar.policy.replay import written_request
 
 _BOOT = BootNs(NS_PER_MS * policy_body.DURATION_MAX_MS)  # time since the machine was started
 _NEW_YEAR = WallMs(int(datetime(2026, 1, 1, tzinfo=UTC).timestamp()) * 1000)

@@ -16,8 +16,8 @@ from sidecar.core.rules.expression.value_types import EvaluationError
 from sidecar.core.rules.header_condition import loose_name
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import EXEMPT_METHODS, Route, RouteTable, UpstreamAddress
-from sidecar.explain.replay import written_request
-from sidecar.proxy.http1.request_parser import BODILESS
+from sidecar.gate.proxy.http1.request_parser import BODILESS
+from sidecar.policy.replay import written_request
 
 ALL_HEADERS = "all headers"
 NO_TABLE = "the route table: give --routes"

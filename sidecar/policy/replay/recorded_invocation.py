@@ -20,9 +20,9 @@ from sidecar.core.request.sources import NO_NAME, Sources
 from sidecar.core.rules.header_condition import loose_name
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.policy import clause_names
-from sidecar.explain.replay.partial_request import NO_TABLE, AnyRoute, PartialRequest
-from sidecar.proxy.http1.request_parser import BODILESS
+from sidecar.gate.proxy.http1.request_parser import BODILESS
+from sidecar.policy.diff import clause_names
+from sidecar.policy.replay.partial_request import NO_TABLE, AnyRoute, PartialRequest
 
 NO_MODEL = "the model that the request names"
 NO_CALLS = "the method and the tool that the body names"

@@ -20,9 +20,9 @@ from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import audit_policy
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay import written_request
-from sidecar.explain.replay.partial_request import AnyRoute, PartialRequest
-from sidecar.explain.replay.request_shape import is_handshake
+from sidecar.policy.replay import written_request
+from sidecar.policy.replay.partial_request import AnyRoute, PartialRequest
+from sidecar.policy.replay.request_shape import is_handshake
 
 
 class RecordedRequest(PartialRequest):

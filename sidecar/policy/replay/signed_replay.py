@@ -31,11 +31,11 @@ from sidecar.core.reason import BY_CODE, ProtocolError, Reason
 from sidecar.core.rules import enforcement, policy, routes
 from sidecar.core.rules.enforcement import LET_THROUGH, FindBlob
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, Workload
-from sidecar.explain.replay.candidate import POLICY_REASONS, Assumptions, Candidate, denial_reason
-from sidecar.explain.replay.flips import GROUPS_MAX, Tally
-from sidecar.explain.replay.partial_request import UnrecordedError
-from sidecar.explain.replay.request_shape import RequestShape, headers_of, is_handshake, names_of
-from sidecar.explain.replay.signed_request import SignedRequest
+from sidecar.policy.replay.candidate import POLICY_REASONS, Assumptions, Candidate, denial_reason
+from sidecar.policy.replay.flips import GROUPS_MAX, Tally
+from sidecar.policy.replay.partial_request import UnrecordedError
+from sidecar.policy.replay.request_shape import RequestShape, headers_of, is_handshake, names_of
+from sidecar.policy.replay.signed_request import SignedRequest
 
 REQUESTS_MAX = 16_384  # remembered results; a key has up to a few KiB
 POLICIES_MAX = 64  # compiled policies

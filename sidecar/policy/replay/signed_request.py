@@ -8,7 +8,7 @@ from sidecar.core.log.record import MODEL_ANNOTATION, DecisionRecord
 from sidecar.core.request import requested_model
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.recorded_request import RecordedRequest
+from sidecar.policy.replay.recorded_request import RecordedRequest
 
 
 class SignedRequest(RecordedRequest):

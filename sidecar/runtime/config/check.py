@@ -11,10 +11,14 @@ import ipaddress
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from sidecar.config.problem import Problem
-from sidecar.config.roles import console, log_store
-from sidecar.config.roles.console import ConsoleConfig
-from sidecar.config.sections import (
+from sidecar.core.lease import timing_check
+from sidecar.core.lease.lease import PPM, Freshness, LeaseTerms
+from sidecar.core.lease.timing_check import Intervals
+from sidecar.core.objects.trust import Quorum, Trust
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.roles import console, log_store
+from sidecar.runtime.config.roles.console import ConsoleConfig
+from sidecar.runtime.config.sections import (
     Address,
     AuthorityConfig,
     PeerAddress,
@@ -22,10 +26,6 @@ from sidecar.config.sections import (
     SidecarConfig,
     UnixAddress,
 )
-from sidecar.core.lease import timing_check
-from sidecar.core.lease.lease import PPM, Freshness, LeaseTerms
-from sidecar.core.lease.timing_check import Intervals
-from sidecar.core.objects.trust import Quorum, Trust
 
 BUDGET_SEGMENTS = 4  # two segments always exist, and the warning needs some room
 RETENTION_MIN_MS = 3_600_000

@@ -1,8 +1,8 @@
 """Load the passwords, tokens, certificates and private keys that a configuration names.
 
-Each class has the files of one credential and loads them; `sidecar/credentials.py` decides when. A
-file that cannot be used raises ValueError with the configuration key, the path, the cause and, if
-it is not obvious, the solution. No message contains a secret.
+Each class has the files of one credential and loads them; `sidecar/runtime/host/credentials.py`
+decides when. A file that cannot be used raises ValueError with the configuration key, the path, the
+cause and, if it is not obvious, the solution. No message contains a secret.
 
 Certificates of servers are verified in the same way under every version of Python:
 
@@ -19,8 +19,8 @@ import ssl
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import bounded_read, file_kind, saved_text
-from sidecar.config.as_written import pem
+from sidecar.runtime.config.as_written import pem
+from sidecar.runtime.host import bounded_read, file_kind, saved_text
 
 SECRET_MAX = 4096  # characters
 

@@ -1,6 +1,6 @@
 """The keys of the entries in lists: peers, measured files, witnesses, audit sinks and headers."""
 
-from sidecar.config.field import Field, Unit
+from sidecar.runtime.config.field import Field, Unit
 
 _SECOND = 1000
 _MINUTE = 60 * _SECOND

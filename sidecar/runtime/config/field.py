@@ -8,7 +8,7 @@ import re
 from dataclasses import dataclass
 from enum import Enum
 
-from sidecar.config.units import show_duration, show_ports, show_size
+from sidecar.runtime.config.units import show_duration, show_ports, show_size
 
 LEVELS = ("debug", "info", "warning", "error")
 LOOPBACK = ("strict", "standard")

@@ -18,11 +18,10 @@ default has changed count with their first default.
 import re
 from collections.abc import Iterable
 
-from sidecar import escape
-from sidecar.config.read import Setting
-from sidecar.config.sources import trust_defaults
-from sidecar.core import canonical
+from sidecar.core import canonical, escape
 from sidecar.core.canonical import Json
+from sidecar.runtime.config.read import Setting
+from sidecar.runtime.config.sources import trust_defaults
 
 RECORDED_MAX_BYTES = 40_000  # of all settings in one audit record
 VALUE_MAX = 512  # characters of one setting in an audit record

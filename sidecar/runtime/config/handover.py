@@ -8,7 +8,7 @@ import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
 
-from sidecar.config import sections
+from sidecar.runtime.config import sections
 
 _PATH = "Path"
 _CLASSES: Mapping[str, type] = {

@@ -7,9 +7,9 @@ when the configuration is read.
 from dataclasses import replace
 from typing import Any
 
-from sidecar.config.as_written import spellings
-from sidecar.config.field import AUTO, WORDS, Field, Unit
-from sidecar.config.keys import API_VERSION, KINDS, PORTS_MAX, SIDECAR, TABLES
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.field import AUTO, WORDS, Field, Unit
+from sidecar.runtime.config.keys import API_VERSION, KINDS, PORTS_MAX, SIDECAR, TABLES
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _NAME = "^[a-z0-9][a-z0-9._-]{0,62}$"

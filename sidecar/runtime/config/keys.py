@@ -7,11 +7,11 @@ import dataclasses
 import re
 from collections.abc import Mapping
 
-from sidecar.config import sections
-from sidecar.config.entry_keys import HEADER, MEASURED, PEER, SINK, WITNESS
-from sidecar.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, WHEN_FULL, Field, Unit
-from sidecar.config.roles.console import CONSOLE, CONSOLE_FIELDS
-from sidecar.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.entry_keys import HEADER, MEASURED, PEER, SINK, WITNESS
+from sidecar.runtime.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, WHEN_FULL, Field, Unit
+from sidecar.runtime.config.roles.console import CONSOLE, CONSOLE_FIELDS
+from sidecar.runtime.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
 
 API_VERSION = "epochgate.io/v1alpha1"
 SIDECAR = "SidecarConfig"

@@ -12,11 +12,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Generic, TypeVar
 
-from sidecar import bounded_read, file_kind
-from sidecar.config import sections, value, yaml_document
-from sidecar.config.check import within_file
-from sidecar.config.field import Field, Unit
-from sidecar.config.keys import (
+from sidecar.runtime.config import sections, value, yaml_document
+from sidecar.runtime.config.check import within_file
+from sidecar.runtime.config.field import Field, Unit
+from sidecar.runtime.config.keys import (
     API_VERSION,
     AUTHORITY,
     KINDS,
@@ -25,13 +24,14 @@ from sidecar.config.keys import (
     SIDECAR,
     TABLES,
 )
-from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem, suggestion
-from sidecar.config.roles import console
-from sidecar.config.roles.console import CONSOLE, ConsoleConfig
-from sidecar.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
-from sidecar.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
-from sidecar.config.sources import pod_account, trust_defaults, variables
-from sidecar.config.yaml_document import Items, Node, Scalar, Table
+from sidecar.runtime.config.problem import PROBLEMS_MAX, ConfigError, Problem, suggestion
+from sidecar.runtime.config.roles import console
+from sidecar.runtime.config.roles.console import CONSOLE, ConsoleConfig
+from sidecar.runtime.config.roles.log_store import LOG_STORE, LogStoreConfig, make_config
+from sidecar.runtime.config.sections import AuthorityConfig, PeerAddress, SidecarConfig, Sink
+from sidecar.runtime.config.sources import pod_account, trust_defaults, variables
+from sidecar.runtime.config.yaml_document import Items, Node, Scalar, Table
+from sidecar.runtime.host import bounded_read, file_kind
 
 _DEFAULT = "default"
 SHOWN_MAX = 40  # characters of an invalid value in its error message

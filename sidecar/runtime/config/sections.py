@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import Literal
 from urllib.parse import urlsplit
 
-from sidecar.config.credential_files import SecretFile, TlsFiles
-from sidecar.config.traffic import Address, Limits, Proxy, Timeouts, UnixAddress
+from sidecar.runtime.config.credential_files import SecretFile, TlsFiles
+from sidecar.runtime.config.traffic import Address, Limits, Proxy, Timeouts, UnixAddress
 
 __all__ = [
     "SINK_TIMEOUT_MS",

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from sidecar.config.sections import SinkHeader
+from sidecar.runtime.config.sections import SinkHeader
 
 _NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]{1,128}")
 # The sidecar sets these, or they would change how the request and its response are transferred.

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
-from sidecar.config.as_written import spellings
-from sidecar.config.sections import Address, PortRange, UnixAddress
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.sections import Address, PortRange, UnixAddress
 
 _DURATION = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000}
 _SIZE = {"B": 1, "KiB": 1024, "MiB": 1024**2, "GiB": 1024**3, "TiB": 1024**4}

@@ -9,10 +9,16 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from sidecar.config import sink_headers, units
-from sidecar.config.as_written import spellings
-from sidecar.config.field import AUTO, WORDS, Field, Unit
-from sidecar.config.sections import SINK_TIMEOUT_MS, MeasuredFile, PeerAddress, Sink, WitnessAddress
+from sidecar.runtime.config import sink_headers, units
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.field import AUTO, WORDS, Field, Unit
+from sidecar.runtime.config.sections import (
+    SINK_TIMEOUT_MS,
+    MeasuredFile,
+    PeerAddress,
+    Sink,
+    WitnessAddress,
+)
 
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
 _PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")

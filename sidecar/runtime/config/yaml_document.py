@@ -13,9 +13,9 @@ from typing import Any, NoReturn
 import msgspec
 import yaml
 
-from sidecar import saved_text
-from sidecar.config.as_written import white_space, yaml_limits
-from sidecar.config.problem import PROBLEMS_MAX, ConfigError, Problem
+from sidecar.runtime.config.as_written import white_space, yaml_limits
+from sidecar.runtime.config.problem import PROBLEMS_MAX, ConfigError, Problem
+from sidecar.runtime.host import saved_text
 
 MAX_BYTES = 256 * 1024  # a configuration of a hundred peers is below 16 KiB
 VALUES_MAX = 250_000  # keys count, too; no policy that fits into a signed file has as many

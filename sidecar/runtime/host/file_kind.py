@@ -11,7 +11,7 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
-from sidecar import bounded_read, saved_text
+from sidecar.runtime.host import bounded_read, saved_text
 
 _START_BYTES = 128 * 1024  # enough to recognize a large file, such as a segment of a log
 

@@ -10,7 +10,7 @@ import codecs
 import json
 from pathlib import Path
 
-from sidecar import bounded_read
+from sidecar.runtime.host import bounded_read
 
 # UTF-32 comes first, because its little-endian mark begins with the mark of UTF-16.
 _MARKS = (

@@ -23,12 +23,12 @@ from typing import Protocol
 from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.signing import SigningKey
 
-from sidecar import atomic_file, bounded_read, file_kind, saved_text
 from sidecar.core import canonical, envelope
 from sidecar.core.canonical import Sha256, Strict
 from sidecar.core.envelope import KeyId, PublicKey
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import atomic_file, bounded_read, file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
 
 TYPE = "urn:epochgate:key:v1"
 MAX_BYTES = 4096

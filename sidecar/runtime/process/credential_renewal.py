@@ -7,13 +7,13 @@ reports an unusable new file within a minute, not only when a connection is lost
 import asyncio
 import ssl
 
-from sidecar import credentials
-from sidecar.config.credential_files import SecretFile, ServerTlsFiles
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.credentials import Change
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config.credential_files import SecretFile, ServerTlsFiles
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.host import credentials
+from sidecar.runtime.host.credentials import Change
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 PERIOD_S = 60.0
 

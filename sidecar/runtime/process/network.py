@@ -1,9 +1,9 @@
 """Creates the connections to peers."""
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.lease.quorum import PeerId
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.redis_client import Peer
 
 
 def open_peers(addresses: tuple[PeerAddress, ...], timeout_ms: int) -> dict[PeerId, Peer]:

@@ -4,11 +4,11 @@ import socket
 import ssl
 from typing import TYPE_CHECKING
 
-from sidecar.config.sections import Address, Proxy
-from sidecar.processes.start_error import StartError, system_message
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.sockets import open_sockets
+from sidecar.runtime.config.sections import Address, Proxy
+from sidecar.runtime.process.sockets import open_sockets
+from sidecar.runtime.process.start_error import StartError, system_message
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -34,7 +34,7 @@ async def listen(
     Raises:
         StartError: the port cannot be opened.
     """
-    from sidecar.telemetry import http_server  # noqa: PLC0415 (sidecars do not load aiohttp)
+    from sidecar.runtime.telemetry import http_server  # noqa: PLC0415 (sidecars do not load aiohttp)
 
     socks = open_port(address, port, ())
     runner = await http_server.serve(app, socks, tls)

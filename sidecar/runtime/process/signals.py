@@ -20,9 +20,9 @@ import contextlib
 import signal
 from collections.abc import Awaitable
 
-from sidecar import credentials
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host import credentials
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 REPEAT_MIN_S = 1.0
 KEY_REPEAT_MIN_S = 0.03

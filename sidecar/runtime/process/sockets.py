@@ -9,8 +9,8 @@ import stat
 from itertools import product
 from pathlib import Path
 
-from sidecar import pod_network
-from sidecar.config.sections import Address, Proxy, UnixAddress
+from sidecar.runtime.config.sections import Address, Proxy, UnixAddress
+from sidecar.runtime.host import pod_network
 
 BACKLOG = 1024
 UNIX_MODE = 0o660  # owner and group may connect

@@ -10,20 +10,19 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sidecar.config import check
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Trust
-from sidecar.processes.parts import credential_renewal
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import signals, state_folder, struct_types
-from sidecar.processes.system.signals import Shutdown
-from sidecar.processes.trust_file import load_trust
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.config import check
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.runtime.process import credential_renewal, signals, state_folder, struct_types
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.process.trust_file import load_trust
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 if TYPE_CHECKING:
-    from sidecar.config.read import Loaded
+    from sidecar.runtime.config.read import Loaded
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,8 @@ from collections.abc import Callable, Container
 from pathlib import Path
 from typing import TypeVar
 
-from sidecar import atomic_file, escape
+from sidecar.core import escape
+from sidecar.runtime.host import atomic_file
 
 T = TypeVar("T")
 

@@ -12,8 +12,8 @@ import shlex
 import stat
 from pathlib import Path
 
-from sidecar import atomic_file
-from sidecar.processes.start_error import StartError, system_message, wait_for_room
+from sidecar.runtime.host import atomic_file
+from sidecar.runtime.process.start_error import StartError, system_message, wait_for_room
 
 MODE = 0o700
 FSTAB = Path("/etc/fstab")

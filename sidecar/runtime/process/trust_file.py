@@ -9,14 +9,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from sidecar import clock, file_kind, saved_text
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers.high_water_marks import START_OVER, Marks
 from sidecar.core.reason import ProtocolError
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host import clock, file_kind, saved_text
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.logs import Log
 
 PERIOD_S = 5.0
 

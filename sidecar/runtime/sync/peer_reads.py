@@ -17,8 +17,8 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
-from sidecar.sync import peer_failures
-from sidecar.sync.peer_failures import OK, CeremonyError, TooFewPeersError, explain_failures
+from sidecar.runtime.sync import peer_failures
+from sidecar.runtime.sync.peer_failures import OK, CeremonyError, TooFewPeersError, explain_failures
 
 
 class PeerLike(Protocol):

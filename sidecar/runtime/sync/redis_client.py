@@ -17,18 +17,18 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import TypeAlias, TypeVar
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.follower.events import PeerReplied, ReadPeer, WriteCommand
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal
-from sidecar.sync.redis_connector import Connector
-from sidecar.sync.redis_pipeline import Batch, Pipeline
-from sidecar.sync.resolver import Resolver
-from sidecar.sync.resp import Replies
-from sidecar.sync.resp_commands import encode
-from sidecar.sync.subscription import Subscription, hello_replies
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync.redis_connector import Connector
+from sidecar.runtime.sync.redis_pipeline import Batch, Pipeline
+from sidecar.runtime.sync.resolver import Resolver
+from sidecar.runtime.sync.resp import Replies
+from sidecar.runtime.sync.resp_commands import encode
+from sidecar.runtime.sync.subscription import Subscription, hello_replies
 
 __all__ = ["Peer", "PeerError", "PeerFault"]
 

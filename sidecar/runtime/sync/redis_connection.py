@@ -15,9 +15,13 @@ from typing import Protocol, cast
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
-from sidecar.sync.peer_diagnosis import CLOSED_AFTER_HANDSHAKE, SELECT_DENIED, describe_error
-from sidecar.sync.resp import NO_REPLIES, Replies, ReplyParser
-from sidecar.sync.resp_commands import Command, encode
+from sidecar.runtime.sync.peer_diagnosis import (
+    CLOSED_AFTER_HANDSHAKE,
+    SELECT_DENIED,
+    describe_error,
+)
+from sidecar.runtime.sync.resp import NO_REPLIES, Replies, ReplyParser
+from sidecar.runtime.sync.resp_commands import Command, encode
 
 GREETING_BYTES = 1024  # limit for the replies to AUTH and SELECT
 TURN_BYTES = 64 * 1024  # after a larger piece, the event loop first does its other work

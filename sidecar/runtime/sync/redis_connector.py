@@ -18,13 +18,13 @@ import asyncio
 from collections.abc import Callable, Sequence
 from enum import IntEnum
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.credentials import Access, CredentialError, Login
-from sidecar.sync import redis_connection
-from sidecar.sync.peer_diagnosis import describe_error
-from sidecar.sync.redis_connection import Connection
-from sidecar.sync.resolver import Resolver
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host.credentials import Access, CredentialError, Login
+from sidecar.runtime.sync import redis_connection
+from sidecar.runtime.sync.peer_diagnosis import describe_error
+from sidecar.runtime.sync.redis_connection import Connection
+from sidecar.runtime.sync.resolver import Resolver
 
 TCP_MS = 500  # timeout for TCP to one address; at least the timeout of a batch
 LOGIN_MS = 1_000  # timeout for TLS handshake and login; at least the timeout of a batch

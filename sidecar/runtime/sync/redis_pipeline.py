@@ -18,13 +18,13 @@ from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
-from sidecar.sync.redis_connector import Connector
-from sidecar.sync.reply_timeout import ReplyTimer
-from sidecar.sync.resp import Replies
-from sidecar.sync.resp_commands import encode_value
+from sidecar.runtime.sync.redis_connector import Connector
+from sidecar.runtime.sync.reply_timeout import ReplyTimer
+from sidecar.runtime.sync.resp import Replies
+from sidecar.runtime.sync.resp_commands import encode_value
 
 if TYPE_CHECKING:
-    from sidecar.sync.redis_connection import Connection
+    from sidecar.runtime.sync.redis_connection import Connection
 
 T = TypeVar("T")
 

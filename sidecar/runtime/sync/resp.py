@@ -25,7 +25,7 @@ from typing import Final
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
-from sidecar.sync.peer_diagnosis import describe_reply, quote
+from sidecar.runtime.sync.peer_diagnosis import describe_reply, quote
 
 ELEMENTS_MAX = 16_384  # per array; far more than the orders that a domain should have
 ELEMENT_BYTES = 16  # what each element costs with `value_max_bytes`, so that empty ones are limited

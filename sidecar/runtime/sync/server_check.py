@@ -12,9 +12,9 @@ from collections.abc import Callable
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.peer_diagnosis import quote
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.peer_diagnosis import quote
+from sidecar.runtime.sync.redis_client import Peer
 
 VERSION_MIN = (7, 0)
 PAUSE_S = 1.0  # between two looks whether the peer is connected

@@ -16,9 +16,9 @@ import asyncio
 from collections.abc import Callable
 
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync.redis_pipeline import Batch, Pipeline
-from sidecar.sync.resp import Replies
-from sidecar.sync.resp_commands import Command, encode
+from sidecar.runtime.sync.redis_pipeline import Batch, Pipeline
+from sidecar.runtime.sync.resp import Replies
+from sidecar.runtime.sync.resp_commands import Command, encode
 
 PAUSE_S = 1.0
 PAUSE_MAX_S = 300.0

@@ -13,12 +13,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from sidecar import credentials, escape
-from sidecar.config.credential_files import TlsFiles
+from sidecar.core import escape
 from sidecar.core.log import note, tlog_witness
 from sidecar.core.log.tlog_witness import Status
 from sidecar.core.reason import ProtocolError
-from sidecar.credentials import CredentialError
+from sidecar.runtime.config.credential_files import TlsFiles
+from sidecar.runtime.host import credentials
+from sidecar.runtime.host.credentials import CredentialError
 
 if TYPE_CHECKING:
     import aiohttp

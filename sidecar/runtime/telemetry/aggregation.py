@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 import msgspec
 
-from sidecar.telemetry.series import Counter, Gauge, Histogram
+from sidecar.runtime.telemetry.series import Counter, Gauge, Histogram
 
 Series = Counter | Gauge | Histogram
 _Labelled = list[tuple[tuple[str, ...], float]]

@@ -6,7 +6,7 @@
 from collections.abc import Sequence
 from typing import Protocol
 
-from sidecar.telemetry.series import Counter, Gauge
+from sidecar.runtime.telemetry.series import Counter, Gauge
 
 
 class SpaceFigures(Protocol):

@@ -6,9 +6,9 @@ The figures are counted where the work is done and read here at each scrape.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Protocol
 
-from sidecar.telemetry import expiry_metrics, logs, process_metrics
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
+from sidecar.runtime.telemetry import expiry_metrics, logs, process_metrics
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Counter, Gauge, Metric
 
 _MS_PER_S = 1000
 

@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from sidecar import bounded_read, saved_text
-from sidecar.config.credential_files import TlsFiles
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.expiry import Expiry, Kind, earliest_first
+from sidecar.runtime.config.credential_files import TlsFiles
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from sidecar.runtime.host import bounded_read, saved_text
 
 TIMEOUT_S = 3.0
 
@@ -161,7 +161,7 @@ def _read_file(path: Path | None) -> Iterable[Validity]:
         text = b"\n".join(saved_text.filled_lines(raw)).decode("latin-1")
         return [parse_validity(base64.b64decode(body)) for body in _PEM.findall(text)]
     except (OSError, ValueError):
-        return ()  # `credentials.py` reports the cause
+        return ()  # `runtime/host/credentials.py` reports the cause
 
 
 def parse_validity(der: bytes) -> Validity:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Sequence
 
 from sidecar.core.expiry import Expiry
-from sidecar.telemetry.series import Gauge
+from sidecar.runtime.telemetry.series import Gauge
 
 _MS_PER_S = 1000
 

@@ -9,15 +9,15 @@ import threading
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import replace
 
-from sidecar import credentials
-from sidecar.clock import Clock
 from sidecar.core import expiry
 from sidecar.core.expiry import Expiry, Kind
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
-from sidecar.telemetry import certificates, logs
-from sidecar.telemetry.certificates import TlsServer
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.host import credentials
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.telemetry import certificates, logs
+from sidecar.runtime.telemetry.certificates import TlsServer
+from sidecar.runtime.telemetry.logs import Log
 
 PERIOD_S = 1.0
 QUIET_MS = 60_000  # longest time between two calculations while nothing changes

@@ -16,8 +16,8 @@ from http import HTTPStatus
 from aiohttp import web
 from aiohttp.http_exceptions import BadHttpMessage, HttpProcessingError, LineTooLong
 
-from sidecar.telemetry import status_port
-from sidecar.telemetry.series import INVALID_REQUESTS
+from sidecar.runtime.telemetry import status_port
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS
 
 HEADER_BYTES = 8 * 1024  # of one header, unless a port has its own limit
 HEADERS_MAX = 128

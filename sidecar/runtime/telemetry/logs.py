@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from typing import IO, NamedTuple
 
-from sidecar import escape
+from sidecar.core import escape
 
 LOGGER = "epochgate"
 _SECRET = re.compile(r"pass(word|wd|phrase)|secret|seed|token|private|credential|authorization")

@@ -13,17 +13,17 @@ from collections import Counter as Counts
 from collections.abc import Callable, Iterator, Sequence
 
 from sidecar import __version__
-from sidecar.clock import Clock
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
 from sidecar.core.decision.validations import validate
 from sidecar.core.follower import runtime_integrity
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.authority_watch import AuthorityWatch
 from sidecar.core.reason import Reason
-from sidecar.telemetry import aggregation, expiry_metrics, process_metrics
-from sidecar.telemetry.audit_figures import AuditFigures, SinkFigures, space_series
-from sidecar.telemetry.diagnosis import diagnosis_metrics
-from sidecar.telemetry.series import (
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.telemetry import aggregation, expiry_metrics, process_metrics
+from sidecar.runtime.telemetry.audit_figures import AuditFigures, SinkFigures, space_series
+from sidecar.runtime.telemetry.diagnosis import diagnosis_metrics
+from sidecar.runtime.telemetry.series import (
     INVALID_REQUESTS,
     NS_PER_S,
     NS_PER_US,

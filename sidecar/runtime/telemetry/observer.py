@@ -9,7 +9,6 @@
 
 from collections.abc import Mapping, Sequence
 
-from sidecar.clock import Clock
 from sidecar.core.decision.explanation import cause_of, explain_closed_gate
 from sidecar.core.decision.gate import closed_reason
 from sidecar.core.decision.problem import Problem
@@ -26,10 +25,11 @@ from sidecar.core.instant import Now
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import Reason
-from sidecar.telemetry import logs
-from sidecar.telemetry.diagnosis.diagnosis import Diagnosis
-from sidecar.telemetry.logs import Log
-from sidecar.telemetry.metrics import NO_REASON, RESULT_OF, Metrics
+from sidecar.runtime.host.clock import Clock
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.diagnosis.diagnosis import Diagnosis
+from sidecar.runtime.telemetry.logs import Log
+from sidecar.runtime.telemetry.metrics import NO_REASON, RESULT_OF, Metrics
 
 OK = "ok"
 EMPTY = "empty"
@@ -224,7 +224,7 @@ class Observer:
             case TrustAdopted():
                 self._log.info(logs.TRUST, version=event.version, sha256=event.sha256)
             case LifecycleTrace():
-                pass  # `processes/parts/state_changes.py` writes it to the audit log
+                pass  # `gate/status/state_changes.py` writes it to the audit log
             case Conflict():
                 self._log.error(
                     logs.CONFLICT,

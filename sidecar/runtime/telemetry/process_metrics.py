@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from pathlib import Path
 
-from sidecar.telemetry.series import Counter, Gauge, Metric
+from sidecar.runtime.telemetry.series import Counter, Gauge, Metric
 
 CPU = "process_cpu_seconds_total"
 MEMORY = "process_resident_memory_bytes"

@@ -10,7 +10,7 @@
 * The port is read-only and shows no secrets. It ignores the Host header, never redirects, and sends
   no CORS headers.
 
-`processes/reporting/status_server.py` serves these routes in a sidecar, and `http_server.py` in the
+`gate/status/status_server.py` serves these routes in a sidecar, and `http_server.py` in the
 other roles.
 """
 
@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 from urllib.parse import parse_qs
 
 from sidecar.core.reason import Reason
-from sidecar.telemetry.readiness import local_readiness
+from sidecar.runtime.telemetry.readiness import local_readiness
 
 HEADERS: Final = {
     "Cache-Control": "no-store",

@@ -10,7 +10,7 @@ from sidecar.core.log import note
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import MAX_BYTES
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit.journals import KEY, ORIGIN, SIGNER
 
 MADE = Checkpoint(ORIGIN, 3, bytes(32))

@@ -8,9 +8,9 @@ from click.testing import CliRunner
 from sidecar.cli.audit.commands import audit
 from sidecar.core.decision.gate import Gate
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import BOOT, DENIAL, HEAD
+from tests.support import builders
 
 HALT, CLEAR, OTHER = "a" * 32, "b" * 32, "c" * 32
 

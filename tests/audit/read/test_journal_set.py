@@ -8,8 +8,8 @@ import pytest
 from sidecar.audit.read import journal_set, verifier
 from sidecar.audit.write.journal import Journal
 from sidecar.core.log.note import NoteKey
-from tests import builders
 from tests.audit.journals import BOOT, SEGMENT_BYTES, SIGNER
+from tests.support import builders
 
 NAMES = ("follower", "worker-0", "worker-1")
 

@@ -15,8 +15,8 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import NO_CLAIM, ParentClaim
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy_body import ParentBody
-from tests import builders
 from tests.audit import journals
+from tests.support import builders
 
 ALPHA, BETA = "a" * 16, "b" * 16  # boot ids of two pods
 

@@ -8,7 +8,6 @@ from sidecar.audit.read import verifier
 from sidecar.audit.read.outcomes import Outcomes
 from sidecar.core.decision.gate import Gate
 from sidecar.core.log.record import OutcomeKind, OutcomeRecord, StateChangeRecord
-from tests import builders
 from tests.audit.journals import (
     BOOT,
     DENIAL,
@@ -20,6 +19,7 @@ from tests.audit.journals import (
     make_snapshot,
     open_journal,
 )
+from tests.support import builders
 
 NOW = builders.now()
 PERMIT = make_permit(make_snapshot())

@@ -8,9 +8,9 @@ from sidecar.core.canonical import Json
 from sidecar.core.decision.gate import Gate
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import HEAD, make_permit, make_snapshot
+from tests.support import builders
 
 PERMIT = make_permit(make_snapshot())
 

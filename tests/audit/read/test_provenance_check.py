@@ -13,8 +13,8 @@ from sidecar.core.log.record import BeatRef, DecisionRecord, EpochRef
 from sidecar.core.objects import services
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders, rotation
-from tests.entries import entry, policy_bytes, publish
+from tests.support import builders, rotation
+from tests.support.entries import entry, policy_bytes, publish
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

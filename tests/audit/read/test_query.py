@@ -15,8 +15,8 @@ from sidecar.core.log.record import DecisionRecord, OutcomeRecord
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.routes import Route
-from tests import builders
 from tests.audit import journals
+from tests.support import builders
 
 TRACE = "4bf92f3577b34da6a3ce929d0e0e4736"
 

@@ -9,8 +9,8 @@ from sidecar.audit.read import recorded_names
 from sidecar.cli.audit.commands import audit
 from sidecar.cli.explain.commands import explain
 from sidecar.core.request import requested_model
-from tests import builders
 from tests.audit_report.builders import Pod
+from tests.support import builders
 
 EPOCH = builders.make_epoch(builders.make_trust())
 REQUESTS = {

@@ -6,9 +6,9 @@ import pytest
 
 from sidecar.audit.read import tail
 from sidecar.core.decision.gate import Gate
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import make_journal
+from tests.support import builders
 
 
 @pytest.fixture

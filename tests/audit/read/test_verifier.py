@@ -11,7 +11,7 @@ from sidecar.audit.read import verifier
 from sidecar.audit.write import prune
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import Record
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit import journals
 from tests.audit.journals import KEY, make_journal
 

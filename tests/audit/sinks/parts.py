@@ -14,12 +14,12 @@ from sidecar.audit.sinks.exporter import Exporter
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.shipper import LogShipper
 from sidecar.audit.sinks.signed_size import SignedSize
-from sidecar.config import sections
 from sidecar.core.instant import Now
 from sidecar.core.log.record import FIRST_PREV
-from sidecar.processes.parts.sinks import in_thread
-from tests import builders
+from sidecar.gate.recording.sinks import in_thread
+from sidecar.runtime.config import sections
 from tests.audit.journals import KEY, ORIGIN
+from tests.support import builders
 
 HOST = "127.0.0.1"
 START = Cursor(log=ORIGIN, number=0, offset=0, prev=FIRST_PREV, seq=0)

@@ -8,10 +8,10 @@ from sidecar.audit.sinks.exporter import Exporter, RefusedError, SinkError
 from sidecar.audit.sinks.opa import OpaPost
 from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.redis_stream import RedisStream
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import HOST, entries, settings
-from tests.valkey import free_port
+from tests.support.valkey import free_port
 
 
 def exporter(kind: str, port: int) -> Exporter:

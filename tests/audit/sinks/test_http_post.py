@@ -7,7 +7,7 @@ from aiohttp import web
 
 from sidecar.audit.sinks.exporter import RefusedError, SinkError, TooLargeError
 from sidecar.audit.sinks.http_post import ANSWER_BYTES, HttpPost
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.sinks.parts import Receiver, settings
 
 

@@ -3,7 +3,7 @@
 from sidecar.audit.sinks import lag
 from sidecar.audit.sinks.lag import SinkLag
 from sidecar.core.instant import Now, WallMs
-from tests import builders
+from tests.support import builders
 
 
 def test_nothing_waits_at_first() -> None:

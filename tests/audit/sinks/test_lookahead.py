@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from sidecar.audit.sinks import cursor, feed, refusals, shipper
 from sidecar.audit.sinks.exporter import BadDataError, SinkError
 from sidecar.audit.sinks.opa import OpaPost
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.sinks.parts import START, Clock, ShipperRig, settings
 
 

@@ -14,8 +14,7 @@ from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.opa import OpaPost
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Gate
-from sidecar.processes.parts.sinks import in_thread
-from tests import builders
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.journals import (
     HEAD,
     ORIGIN,
@@ -25,6 +24,7 @@ from tests.audit.journals import (
     open_journal,
 )
 from tests.audit.sinks.parts import Clock, Receiver, ShipperRig, entries, settings
+from tests.support import builders
 
 TRACE = "0af7651916cd43dd8448eb211c80319c"
 

@@ -14,7 +14,7 @@ from sidecar.audit.sinks.redis_stream import RedisStream
 from sidecar.core.peers import redis_keys
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import Clock, ShipperRig, entries, invented, settings
-from tests.valkey import HOST, ValkeyServer
+from tests.support.valkey import HOST, ValkeyServer
 
 pytestmark = pytest.mark.redis
 KEY = redis_keys.audit_key("test", ORIGIN)

@@ -4,8 +4,8 @@ import pytest
 
 from sidecar.audit.sinks import refusals
 from sidecar.audit.sinks.refusals import RANGES_MAX, RefusedRange
-from tests import descriptors
 from tests.audit.sinks.parts import ShipperRig
+from tests.support import descriptors
 
 
 async def test_records_that_a_receiver_discarded_are_remembered(folder, exporter, clock):

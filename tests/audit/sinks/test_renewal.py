@@ -4,16 +4,16 @@ import ssl
 
 import pytest
 
-from sidecar import credentials
 from sidecar.audit.sinks.exporter import RefusedError, SinkError
 from sidecar.audit.sinks.opa import OpaPost
 from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.redis_stream import RedisStream
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
+from sidecar.runtime.host import credentials
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import HOST, Receiver, invented, settings
-from tests.replacing import SecretVolume
-from tests.tls import Authority, TlsServer
+from tests.support.replacing import SecretVolume
+from tests.support.tls import Authority, TlsServer
 
 HTTP = {"http": OpaPost, "otlp": OtlpPost}
 REFUSED = r"TLS failed: .*(certificate required|unknown ca)|check certFile"

@@ -11,7 +11,7 @@ from sidecar.audit.sinks import cursor, shipper
 from sidecar.audit.sinks.exporter import RefusedError, SinkError, TooLargeError
 from tests.audit.journals import ORIGIN, open_journal, write_checkpoint
 from tests.audit.sinks.parts import Clock, RecordingExporter, ShipperRig
-from tests.mounted import fill, small_disk
+from tests.support.mounted import fill, small_disk
 
 
 @pytest.fixture(autouse=True)

@@ -5,7 +5,7 @@ from pathlib import Path
 from sidecar.audit.format import checkpoints
 from sidecar.audit.sinks.signed_size import SignedSize
 from sidecar.core.log.checkpoint import Checkpoint
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit.journals import KEY, ORIGIN, SIGNER, write_checkpoint
 from tests.audit.sinks.parts import Clock
 

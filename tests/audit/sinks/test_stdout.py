@@ -10,7 +10,7 @@ import pytest
 
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.stdout import PIECE_BYTES, StandardOutput
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import entries, invented
 

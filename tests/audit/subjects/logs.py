@@ -10,9 +10,9 @@ from sidecar.audit.write.recorder import Recorder
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Gate
 from sidecar.core.rules import audit_policy, policy
-from tests import builders
 from tests.audit import journals
-from tests.invocations import reading, with_model
+from tests.support import builders
+from tests.support.invocations import reading, with_model
 
 KEY, OTHER_KEY = journals.DIGEST_KEY, bytes(32)
 

@@ -7,13 +7,13 @@ import pytest
 
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.subjects import digest, key_check, recorded_keys
-from sidecar.config.sections import Audit
 from sidecar.core.decision.gate import Gate
-from sidecar.processes.parts import audit_log
-from sidecar.telemetry import logs as process_logs
-from tests import builders
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config.sections import Audit
+from sidecar.runtime.telemetry import logs as process_logs
 from tests.audit import journals
 from tests.audit.subjects import logs
+from tests.support import builders
 
 
 async def test_pruning_keeps_the_key_id_of_the_process_before(tmp_path, monkeypatch):

@@ -7,9 +7,9 @@ from sidecar.audit.write.recorder import Recorder
 from sidecar.core.log import record
 from sidecar.core.rules import clauses, routes
 from sidecar.core.rules.policy import PolicyVerdict
-from tests import builders
 from tests.audit.journals import BOOT, DENIAL, HEAD, make_permit, make_snapshot
-from tests.invocations import reading, with_model
+from tests.support import builders
+from tests.support.invocations import reading, with_model
 
 PERMIT = make_permit(make_snapshot())
 READING = replace(PERMIT, snapshot=reading(PERMIT.snapshot))

@@ -25,10 +25,10 @@ from sidecar.core.objects.epoch import Audit
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
 from sidecar.core.rules.profile import BASELINE
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD, KEY, SIGNER
+from tests.support import builders
 
 WITNESS = builders.signer(Role.WITNESS)
 BY = WitnessPolicy({WITNESS.public: None}, 1)

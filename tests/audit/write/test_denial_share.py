@@ -13,11 +13,11 @@ from sidecar.core.decision.snapshot import CLOSED
 from sidecar.core.log import record
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
-from sidecar.proxy import mirror
-from tests import builders
+from sidecar.gate.proxy import mirror
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD
 from tests.audit.read.test_query import permit
+from tests.support import builders
 
 KIB, MIB = 1024, 1024 * 1024
 BUDGET, SEGMENT, FREE = 8 * MIB, MIB, 1 << 40

@@ -8,19 +8,19 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar import clock
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import verifier
 from sidecar.audit.sinks import cursor, feed, refusals
 from sidecar.audit.write import disk_monitor, disk_usage, early_prune, holds
 from sidecar.audit.write.disk_usage import Level
-from sidecar.config.sections import Audit, Sink
 from sidecar.core.decision.gate import Denial, Gate
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import audit_log
-from sidecar.telemetry import logs
-from tests import mounted
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config.sections import Audit, Sink
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import logs
 from tests.audit.journals import HEAD, KEY, ORIGIN, SIGNER
+from tests.support import mounted
 
 SEGMENT = 64 * 1024
 BUDGET = 12 * SEGMENT

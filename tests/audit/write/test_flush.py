@@ -10,9 +10,9 @@ from sidecar.audit.format import segments
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
 from sidecar.core.decision.gate import Gate
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD
+from tests.support import builders
 
 
 def append(recorder: Recorder, count: int) -> None:

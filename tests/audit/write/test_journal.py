@@ -16,10 +16,10 @@ from sidecar.audit.write.recorder import Recorder
 from sidecar.core.decision.gate import Gate
 from sidecar.core.log import record
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders, mounted
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD, KEY
-from tests.paths import ROOT
+from tests.support import builders, mounted
+from tests.support.paths import ROOT
 
 # Appends until it is killed, and acknowledges each record only after `decision` returned.
 CHILD = """

@@ -1,8 +1,8 @@
 """The files that a journal needs before its first record."""
 
 from sidecar.audit.format import checkpoints
-from tests import mounted
 from tests.audit import journals
+from tests.support import mounted
 
 
 def test_an_existing_log_opens_on_a_full_disk_without_its_verifier_key(tmp_path):

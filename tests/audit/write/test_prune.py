@@ -10,7 +10,6 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from sidecar import atomic_file
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.format.log_start import UNPRUNED, LogStart
 from sidecar.audit.read import prover, rollback_check, verifier
@@ -22,9 +21,10 @@ from sidecar.core.decision.gate import Gate
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders
+from sidecar.runtime.host import atomic_file
 from tests.audit import journals
 from tests.audit.journals import KEY, ORIGIN
+from tests.support import builders
 
 RECORDS = 36
 SEGMENT_BYTES = 1500

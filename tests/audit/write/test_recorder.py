@@ -25,7 +25,6 @@ from sidecar.core.rules.clauses import Clause
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import PolicyVerdict, Rule
 from sidecar.core.rules.profile import BASELINE
-from tests import builders, clauses
 from tests.audit.journals import (
     BOOT,
     DENIAL,
@@ -37,6 +36,7 @@ from tests.audit.journals import (
     on_disk,
     write_outcome,
 )
+from tests.support import builders, clauses
 
 SNAPSHOT = make_snapshot()
 PERMIT = make_permit(SNAPSHOT)

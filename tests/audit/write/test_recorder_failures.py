@@ -15,7 +15,6 @@ from sidecar.audit.write.recorder import Recorder
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import HoldKind, State
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.audit.journals import (
     BOOT,
     DENIAL,
@@ -27,6 +26,7 @@ from tests.audit.journals import (
     on_disk,
     write_outcome,
 )
+from tests.support import builders
 
 SNAPSHOT = make_snapshot()
 PERMIT = make_permit(SNAPSHOT)

@@ -14,10 +14,10 @@ from sidecar.core.decision.gate import Gate
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import StateChangeRecord, parse
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit import journals
 from tests.audit.journals import KEY, make_journal
+from tests.support import builders
 
 RECORDS, SIGNED = 6, 4
 

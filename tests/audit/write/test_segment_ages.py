@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from sidecar import clock
 from sidecar.audit.format import log_start
-from sidecar.config.sections import Audit
 from sidecar.core.decision.snapshot import CLOSED
-from sidecar.processes.parts import audit_log
-from sidecar.telemetry import logs
-from tests import builders
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config.sections import Audit
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import logs
 from tests.audit import journals
+from tests.support import builders
 
 DAY_MS = 86_400_000
 

@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock as clocks
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import verifier
 from sidecar.audit.write import recovery, sequencer
@@ -18,17 +17,18 @@ from sidecar.audit.write.flush import Flush
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
-from sidecar.config import sections
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import HoldKind
 from sidecar.core.instant import Now
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.reason import Reason
-from tests import builders, descriptors, mounted
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock as clocks
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD, KEY, ORIGIN, SIGNER
-from tests.builders import now
-from tests.compiled import COMPILED, WHY
+from tests.support import builders, descriptors, mounted
+from tests.support.builders import now
+from tests.support.compiled import COMPILED, WHY
 
 
 class Clock:

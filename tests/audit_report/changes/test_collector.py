@@ -4,10 +4,10 @@ from pathlib import Path
 
 from sidecar.audit_report.changes import collector, setup, trust_changes
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.audit_report.builders import Pod
 from tests.audit_report.reports import period_of, records_of
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 NOWHERE = Path("unwritten")
 

@@ -5,10 +5,10 @@ from pathlib import Path
 from sidecar.audit_report.decisions import collector, running_models, tally, timeline
 from sidecar.audit_report.record_ref import RecordRef
 from sidecar.core.log.record import MODEL_ANNOTATION, TEST_ANNOTATION
-from tests import builders
 from tests.audit_report.builders import Pod
 from tests.audit_report.reports import period_of, records_of
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 FIRST = builders.make_epoch(TRUST)

@@ -5,8 +5,8 @@ import pytest
 from sidecar.audit_report.governed.collector import Collector
 from sidecar.audit_report.period import Period
 from sidecar.core.log import record
-from tests.builders import NOW
-from tests.observed import make_domain
+from tests.support.builders import NOW
+from tests.support.observed import make_domain
 
 ALWAYS = Period()
 

@@ -7,9 +7,9 @@ from sidecar.audit_report.period import Period
 from sidecar.core import canonical
 from sidecar.core.objects import services
 from tests.audit_report.governed.test_collector import collect
-from tests.builders import NOW
-from tests.entries import entry
-from tests.observed import OBSERVED_GET, OBSERVING, make_domain
+from tests.support.builders import NOW
+from tests.support.entries import entry
+from tests.support.observed import OBSERVED_GET, OBSERVING, make_domain
 
 
 def test_without_governance_nothing_is_called_enforced(tmp_path):

@@ -1,10 +1,10 @@
 """Epochs that only the logs of sidecars contain."""
 
 from sidecar.core import canonical, envelope
-from tests import builders
 from tests.audit_report.governed.test_collector import collect
-from tests.builders import NOW
-from tests.observed import OBSERVED_GET, make_domain
+from tests.support import builders
+from tests.support.builders import NOW
+from tests.support.observed import OBSERVED_GET, make_domain
 
 
 def test_an_epoch_that_only_a_sidecar_knows_is_marked_and_replayed(tmp_path):

@@ -10,7 +10,7 @@ from sidecar.audit_report.logs.collector import Collector
 from sidecar.audit_report.period import Period
 from tests.audit.journals import make_cut
 from tests.audit_report.builders import Authority, Pod, listed
-from tests.builders import NOW
+from tests.support.builders import NOW
 
 MINUTE = 60_000
 END = 60 * MINUTE

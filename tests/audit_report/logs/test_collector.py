@@ -12,10 +12,10 @@ from sidecar.audit_report.logs.section import RecordPlace, Requests
 from sidecar.authority.instances.day_list import DAY_MS, Surplus
 from sidecar.core.log import cosignature, merkle
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.audit_report.builders import Log, Pod, listed
 from tests.audit_report.logs.fleet import END, MINUTE, Fleet, prune, reasons
-from tests.builders import DOMAIN, NOW
+from tests.support import builders
+from tests.support.builders import DOMAIN, NOW
 
 
 @pytest.fixture

@@ -10,9 +10,9 @@ from sidecar.audit.read import prover
 from sidecar.audit_report.logs import remembered
 from sidecar.audit_report.logs.remembered import PEER_SUFFIX, RememberedError
 from sidecar.core.log import merkle, proof_bundle
-from tests import builders
 from tests.audit_report.builders import Log
 from tests.audit_report.logs.fleet import MINUTE, Fleet, prune, reasons
+from tests.support import builders
 
 
 @pytest.fixture

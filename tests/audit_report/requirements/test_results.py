@@ -9,7 +9,7 @@ from sidecar.audit_report.requirements import record_evidence
 from sidecar.explain.requirements import ITEMS
 from tests.audit_report.logs.fleet import MINUTE, Fleet
 from tests.audit_report.reports import period_of, records_of, replace_in, report_of
-from tests.builders import DOMAIN, NOW
+from tests.support.builders import DOMAIN, NOW
 
 
 @pytest.fixture

@@ -22,10 +22,10 @@ from sidecar.audit_report.stock import checks, formats
 from sidecar.core import canonical
 from sidecar.core.log import tiles
 from sidecar.core.objects import epoch, halt, trust
-from tests import builders
 from tests.audit.journals import make_cut
 from tests.audit_report.builders import Authority, Pod, listed
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 TOOLS = ("sha256sum", "openssl", "jq", "find", "sort", "head", "tail", "dirname", "mktemp", "cut",
          "sed", "cat", "grep", "tr", "awk")  # fmt: skip

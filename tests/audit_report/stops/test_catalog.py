@@ -2,8 +2,8 @@
 
 from sidecar.audit_report.stops.catalog import Catalog
 from sidecar.core.objects.halt import NO_HALTS
-from tests import builders
-from tests.orders import compacted
+from tests.support import builders
+from tests.support.orders import compacted
 
 TRUST = builders.make_trust()
 HALT = builders.make_order(TRUST)

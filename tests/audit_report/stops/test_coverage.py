@@ -16,10 +16,10 @@ from sidecar.core.log import record
 from sidecar.core.objects.halt import Scope
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
-from tests import builders
 from tests.audit_report.builders import Authority, Pod
 from tests.audit_report.stops.test_section import collect
 from tests.cli.halt.signed_names import LISTED, ONLY, READS_MODEL, READS_TOOLS, files
+from tests.support import builders
 
 TRUST = builders.make_trust()
 SPLITS = {"model": {**READS_MODEL["model"], "separator": ":"}}

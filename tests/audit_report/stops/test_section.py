@@ -12,10 +12,10 @@ from sidecar.core.log import record
 from sidecar.core.log.record import MODEL_ANNOTATION
 from sidecar.core.objects.halt import Scope
 from sidecar.core.objects.trust import Revoked, Role
-from tests import builders
 from tests.audit_report.builders import Authority, Pod
-from tests.builders import NOW
-from tests.rotation import with_holders
+from tests.support import builders
+from tests.support.builders import NOW
+from tests.support.rotation import with_holders
 
 EPOCH = builders.make_epoch(builders.make_trust())
 EVIDENCE = "e" * 32

@@ -4,8 +4,8 @@ from sidecar.authority.archive import folder as archive
 from sidecar.authority.archive.folder import ArchiveFolder, Copy
 from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.core import canonical
-from tests import builders
-from tests.entries import publish
+from tests.support import builders
+from tests.support.entries import publish
 
 FIRST = publish(builders.make_trust(), None, {})
 

@@ -10,9 +10,9 @@ from sidecar.authority.archive.keeper import ArchiveKeeper
 from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.core import canonical
 from sidecar.core.peers.content_store import ContentStore
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.entries import blob_key, entry, policy_bytes, publish
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
+from tests.support.entries import blob_key, entry, policy_bytes, publish
 
 TRUST = builders.make_trust()
 OLD, NEW = policy_bytes("old"), policy_bytes("new")

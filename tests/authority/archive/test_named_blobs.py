@@ -2,9 +2,9 @@
 
 from sidecar.authority.archive.named_blobs import fetch_named
 from sidecar.core import canonical
-from tests import builders
 from tests.console.governance.stored import StoredPeer
-from tests.entries import entry, policy_bytes, publish
+from tests.support import builders
+from tests.support.entries import entry, policy_bytes, publish
 
 
 async def test_the_files_of_entries_are_fetched_and_a_lost_one_is_left_out():

@@ -2,7 +2,7 @@
 
 from sidecar.authority.evidence.envelope_keeper import EnvelopeKeeper
 from sidecar.authority.evidence.folder import GovernanceFolder
-from tests import builders
+from tests.support import builders
 
 
 async def test_envelopes_are_written_once_the_disk_works_and_then_stay(tmp_path):

@@ -5,8 +5,8 @@ import pytest
 from sidecar.audit_report import governance
 from sidecar.authority.evidence import folder
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.audit_report.builders import Authority
+from tests.support import builders
 
 STRICTER = {**builders.ROLES, Role.EPOCH: (3, 3), Role.HALT: (2, 2)}
 

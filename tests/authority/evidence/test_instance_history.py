@@ -5,7 +5,7 @@ import pytest
 from sidecar.audit_report import governance
 from sidecar.audit_report.period import Period
 from tests.audit_report.builders import Authority, Pod, listed
-from tests.builders import DAY_MS, NOW
+from tests.support.builders import DAY_MS, NOW
 
 
 @pytest.fixture

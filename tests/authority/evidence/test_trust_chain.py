@@ -1,7 +1,7 @@
 """The chain is followed from the trusted document in both directions."""
 
 from sidecar.authority.evidence import trust_chain
-from tests import builders
+from tests.support import builders
 
 FIRST = builders.make_trust()
 SECOND = FIRST.open_successor(

@@ -1,9 +1,9 @@
 """What a process outside a sidecar concludes about the authorities."""
 
+from sidecar.authority.fleet_view.authorities import add_reported_silence, beats_read
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch
-from sidecar.fleet_view.authorities import add_reported_silence, beats_read
-from tests import builders
-from tests.fleet_view.test_problems import sidecar
+from tests.authority.fleet_view.test_problems import sidecar
+from tests.support import builders
 
 
 def test_an_authority_of_unknown_state_is_silent_if_a_sidecar_says_so() -> None:

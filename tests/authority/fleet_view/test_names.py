@@ -1,6 +1,6 @@
 """Lists of names in one line."""
 
-from sidecar.fleet_view.names import NAMES_MAX, list_names
+from sidecar.authority.fleet_view.names import NAMES_MAX, list_names
 
 
 def test_only_a_long_list_is_shortened() -> None:

@@ -2,10 +2,10 @@
 
 from typing import Any
 
+from sidecar.authority.fleet_view.instances import Instance
+from sidecar.authority.fleet_view.problems import list_problems
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.report_counters import GateFigures
-from sidecar.fleet_view.instances import Instance
-from sidecar.fleet_view.problems import list_problems
 from tests.cli.fleet_status.test_live_fleet import instance
 from tests.core.lease.test_authority_watch import ONE, Reads
 

@@ -10,21 +10,21 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
+from sidecar.authority.governance import authority_witness
 from sidecar.authority.issuer_driver import IssuerDriver
 from sidecar.authority.witness_store import log_digest
-from sidecar.config.sections import Address, AuthorityConfig, Beat
 from sidecar.core.log import cosignature
 from sidecar.core.objects.epoch import Audit
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.processes.parts import authority_witness
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
-from tests import builders
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.test_witness import WITNESSED
-from tests.processes.test_authority import Authority
+from sidecar.runtime.config.sections import Address, AuthorityConfig, Beat
+from sidecar.runtime.host import clock
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from tests.authority.test_run import Authority
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.test_witness import WITNESSED
 
 TRUST = builders.make_trust(roles=WITNESSED)
 

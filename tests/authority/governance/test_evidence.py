@@ -9,9 +9,9 @@ from sidecar.audit_report import governance
 from sidecar.cli.governance.export import export
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.integration.harness import HOST, Hand
-from tests.processes.test_authority import LIMIT_S, Authority
+from tests.authority.test_run import LIMIT_S, Authority
+from tests.support import builders
+from tests.system.integration.harness import HOST, Hand
 
 
 async def test_a_pod_is_listed_at_a_clean_stop_and_exported_after_a_restart(valkeys, tmp_path):

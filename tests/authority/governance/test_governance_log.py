@@ -17,6 +17,8 @@ from click.testing import CliRunner
 
 from sidecar.audit.format import segments
 from sidecar.audit.read import verifier
+from sidecar.authority.governance.folder import FOLDER
+from sidecar.authority.governance.governance_log import TILES, GovernanceLog
 from sidecar.authority.issuer_driver import RecordError
 from sidecar.cli.governance.commands import governance
 from sidecar.core import canonical, envelope
@@ -27,14 +29,12 @@ from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import LogHead, Role
 from sidecar.core.peers import redis_keys
-from sidecar.processes.governance.folder import FOLDER
-from sidecar.processes.parts.governance_log import TILES, GovernanceLog
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
-from tests import builders
-from tests.integration.harness import LIMIT_S, Hand
-from tests.processes.test_authority import Authority
-from tests.valkey import HOST, ValkeyServer
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from tests.authority.test_run import Authority
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import LIMIT_S, Hand
 
 KEY = builders.signer(Role.LOG)
 TRUST = builders.make_trust()

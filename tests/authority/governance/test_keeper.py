@@ -9,6 +9,8 @@ import shutil
 import pytest
 
 from sidecar.audit.format import segments
+from sidecar.authority.governance import folder as folders
+from sidecar.authority.governance import keeper as keepers
 from sidecar.authority.governance_peers import GovernancePeers
 from sidecar.authority.issuer_driver import RecordError
 from sidecar.core.issuer.events import Condition, Entry
@@ -16,12 +18,10 @@ from sidecar.core.issuer.state import IssuerState
 from sidecar.core.log import merkle, tiles
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.processes.governance import folder as folders
-from sidecar.processes.governance import keeper as keepers
-from sidecar.sync.redis_client import Peer
-from sidecar.telemetry import logs
-from tests import builders
-from tests.integration.harness import LIMIT_S
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.telemetry import logs
+from tests.support import builders
+from tests.system.integration.harness import LIMIT_S
 
 pytestmark = pytest.mark.redis
 
@@ -31,7 +31,7 @@ NOTE = redis_keys.governance_key("test", KEY.key_id)
 
 @pytest.fixture(autouse=True)
 def _no_timeouts_on_a_busy_machine(monkeypatch):
-    monkeypatch.setattr("sidecar.processes.parts.governance_log.WAIT_S", LIMIT_S)
+    monkeypatch.setattr("sidecar.authority.governance.governance_log.WAIT_S", LIMIT_S)
     monkeypatch.setattr("sidecar.authority.governance_peers.GRACE_S", LIMIT_S)
     for name, value in {"WAIT_S": LIMIT_S, "STORE_S": LIMIT_S, "FOLLOW_S": 0.02}.items():
         monkeypatch.setattr(keepers, name, value)
@@ -307,7 +307,7 @@ async def test_a_new_record_is_written_and_followed_without_hashing_the_log_agai
 ):
     hashed, leaf_hash = [], merkle.leaf_hash
     # The tiles are written in the background, and no beat waits for them.
-    monkeypatch.setattr("sidecar.processes.parts.governance_log.export_tiles", lambda *_: None)
+    monkeypatch.setattr("sidecar.authority.governance.governance_log.export_tiles", lambda *_: None)
     async with running(tmp_path / "first", peers) as process:
         await process.record(*range(4 * tiles.WIDTH))
         before = log_in(tmp_path / "first")

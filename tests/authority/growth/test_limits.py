@@ -4,9 +4,9 @@ import pytest
 
 from sidecar.authority.growth import limits
 from sidecar.authority.growth.limits import Limit, Usage
-from sidecar.bounded_read import MIB
 from sidecar.core.objects.trust import Quorum
-from tests.paths import ROOT
+from sidecar.runtime.host.bounded_read import MIB
+from tests.support.paths import ROOT
 
 QUORUM = Quorum(n=3, r=2, w=2)
 

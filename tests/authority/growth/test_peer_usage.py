@@ -6,13 +6,13 @@ import pytest
 
 from sidecar.authority.growth import peer_usage
 from sidecar.authority.growth.limits import Limit
-from sidecar.bounded_read import MIB
 from sidecar.core.objects import halt
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import pod_keys, redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host.bounded_read import MIB
+from sidecar.runtime.sync.redis_client import Peer
 from tests.cli.fleet import make_fleet
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

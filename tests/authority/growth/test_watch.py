@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from sidecar.authority.growth import peer_usage, watch
 from sidecar.authority.growth.limits import Limit
 from sidecar.authority.signing import trust_edits
-from sidecar.bounded_read import MIB
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host.bounded_read import MIB
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

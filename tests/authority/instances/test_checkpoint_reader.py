@@ -1,9 +1,9 @@
 """The list follows the nonce entries of a pod only together with its checkpoints."""
 
 from sidecar.audit_report.period import Period
-from tests import builders
 from tests.authority.instances import test_keeper
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 start = test_keeper.start
 

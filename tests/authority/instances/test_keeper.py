@@ -17,11 +17,11 @@ from sidecar.core.objects.report import AuditHead
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.sync import redis_connector
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.builders import DAY_MS, DOMAIN, NOW
+from sidecar.runtime.sync import redis_connector
+from sidecar.runtime.sync.redis_client import Peer
 from tests.core.issuer.fleet_updates import update
+from tests.support import builders
+from tests.support.builders import DAY_MS, DOMAIN, NOW
 
 KEYS = {key.key_id: key.public for key in builders.signers(Role.LOG, 2)}
 MIDNIGHT = DAY_MS - NOW % DAY_MS

@@ -5,7 +5,7 @@ from sidecar.authority.instances.tracker import DayTracker
 from sidecar.core import canonical, envelope
 from sidecar.core.objects.report import AuditHead
 from sidecar.core.objects.trust import Role
-from tests import builders
+from tests.support import builders
 
 
 def name(number):

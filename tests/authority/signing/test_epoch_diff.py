@@ -12,7 +12,7 @@ from sidecar.core import canonical
 from sidecar.core.objects.epoch import Runtime
 from sidecar.core.objects.trust import Role
 from sidecar.core.rules import routes
-from tests import builders
+from tests.support import builders
 
 STRICT = builders.profile_bytes()
 ONE, TWO = "1" * 64, "2" * 64

@@ -14,7 +14,7 @@ from sidecar.core.objects.epoch import NO_DEMANDS
 from sidecar.core.objects.report import Measured
 from sidecar.core.reason import Reason
 from sidecar.core.rules.rollout import rollout_bucket
-from tests import builders
+from tests.support import builders
 
 A, B = "a" * 64, "b" * 64
 PLAN = EpochPlan(builders.POLICY, builders.ROUTES, builders.DAY_MS)

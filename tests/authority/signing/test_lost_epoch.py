@@ -2,9 +2,9 @@
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.objects.trust import Mark, TrustRef
 from sidecar.core.peers import redis_keys
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

@@ -8,7 +8,7 @@ from sidecar.authority.signing.missing_links import (
 )
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark
-from tests import builders, rotation
+from tests.support import builders, rotation
 
 TRUST = builders.make_trust()
 SECOND = rotation.make_successor(TRUST)

@@ -13,10 +13,10 @@ from sidecar.core.objects import trust as trust_document
 from sidecar.core.objects.trust import Limits, Mark, Quorum, Role, Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.profile import BASELINE
-from sidecar.signer import FileSigner
-from sidecar.sync.peer_failures import CeremonyError
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 PLAN = TrustPlan(
     domain="prod",

@@ -7,9 +7,9 @@ import redis
 
 from sidecar.authority.signing import order_delivery
 from sidecar.core.peers import redis_keys
-from sidecar.sync.peer_failures import OK
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.sync.peer_failures import OK
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

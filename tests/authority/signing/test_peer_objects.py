@@ -8,12 +8,12 @@ from sidecar.authority.signing import peer_objects, peer_orders
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync import peer_reads
-from sidecar.sync.peer_failures import OK, CeremonyError, TooFewPeersError
-from sidecar.sync.redis_client import Peer
-from tests import builders, rotation
-from tests.builders import NOW
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync import peer_reads
+from sidecar.runtime.sync.peer_failures import OK, CeremonyError, TooFewPeersError
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders, rotation
+from tests.support.builders import NOW
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

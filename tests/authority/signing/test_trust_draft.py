@@ -14,10 +14,10 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects import beat, trust
 from sidecar.core.objects.trust import Role, Trust, TrustBody
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
-from sidecar.sync.peer_failures import CeremonyError
-from tests import builders
-from tests.builders import DAY_MS, NOW, signers
+from sidecar.runtime.host.signer import FileSigner, sign
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW, signers
 
 CURRENT = builders.make_trust()
 OLD = signers(Role.ROOT, 3)

@@ -7,10 +7,10 @@ from sidecar.authority.signing import trust_edits
 from sidecar.core.envelope import KeyId
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Mark, Role
-from sidecar.signer import FileSigner
-from sidecar.sync.peer_failures import CeremonyError
-from tests import builders
-from tests.builders import DAY_MS, NOW, signer, signers
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW, signer, signers
 
 BODY = builders.trust_body()
 NEW = FileSigner(bytes([7] * 32))

@@ -10,11 +10,11 @@ from sidecar.authority.signing.trust_floors import FleetState
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.sync.peer_failures import OK, TooFewPeersError
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.builders import NOW, signer
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync.peer_failures import OK, TooFewPeersError
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
+from tests.support.builders import NOW, signer
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

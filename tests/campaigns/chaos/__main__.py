@@ -17,12 +17,12 @@ from pathlib import Path
 import uvloop
 import yaml
 
-from tests import long_run
-from tests.chaos import checker, figures, history, run
-from tests.chaos.schedule import draw
-from tests.chaos.stolen_pod import scenario
-from tests.chaos.stolen_pod.thief import ATTACKS
-from tests.long_run import progress, say, table
+from tests.campaigns.chaos import checker, figures, history, run
+from tests.campaigns.chaos.schedule import draw
+from tests.campaigns.chaos.stolen_pod import scenario
+from tests.campaigns.chaos.stolen_pod.thief import ATTACKS
+from tests.support import long_run
+from tests.support.long_run import progress, say, table
 
 
 def main(words):

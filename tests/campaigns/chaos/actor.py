@@ -11,11 +11,11 @@ import signal
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
 
-from sidecar import clock
-from tests.chaos.fleet import Fleet
-from tests.chaos.history import History, Span
-from tests.chaos.link import PASS, Mode
-from tests.chaos.schedule import Step
+from sidecar.runtime.host import clock
+from tests.campaigns.chaos.fleet import Fleet
+from tests.campaigns.chaos.history import History, Span
+from tests.campaigns.chaos.link import PASS, Mode
+from tests.campaigns.chaos.schedule import Step
 
 Deed = Callable[[Step], Awaitable[None]]
 

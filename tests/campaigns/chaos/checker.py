@@ -16,10 +16,10 @@ the skew of the sidecars.
 from collections import Counter
 from collections.abc import Callable, Iterator
 
-from tests.chaos import spans
-from tests.chaos.history import History, Journal, Record
-from tests.chaos.spans import FOREVER
-from tests.late import verdict
+from tests.campaigns.chaos import spans
+from tests.campaigns.chaos.history import History, Journal, Record
+from tests.campaigns.chaos.spans import FOREVER
+from tests.campaigns.late import verdict
 
 SLACK_MS = 300  # for a process that waits for a core on a busy machine, once per claim about speed
 SHOWN = 8  # of one invariant

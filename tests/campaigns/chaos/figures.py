@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from tests.chaos import checker, spans
-from tests.chaos.history import History
-from tests.chaos.schedule import AUTHORITIES
+from tests.campaigns.chaos import checker, spans
+from tests.campaigns.chaos.history import History
+from tests.campaigns.chaos.schedule import AUTHORITIES
 
 HEAD = (
     "seed", "faults", "requests", "permits", "denied", "late", "silent", "halted", "reopen",

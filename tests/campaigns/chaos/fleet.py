@@ -15,17 +15,17 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any, cast
 
-from sidecar import clock, signer
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.processes import Process, epochgate
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
 from sidecar.core.reason import ProtocolError
-from tests.chaos.link import Network
-from tests.chaos.schedule import AUTHORITIES, OFFICE, PEERS, QUORUM, SIDECARS, Options
-from tests.integration.harness import Hand, Sidecar
-from tests.valkey import HOST, ValkeyServer
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.processes import Process, epochgate
+from sidecar.runtime.host import clock, signer
+from tests.campaigns.chaos.link import Network
+from tests.campaigns.chaos.schedule import AUTHORITIES, OFFICE, PEERS, QUORUM, SIDECARS, Options
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import Hand, Sidecar
 
 DOMAIN = "chaos"
 START_S = 60.0  # a failure of the machine, not of what is tested
@@ -133,7 +133,13 @@ class Fleet:
     async def _start_service(self) -> None:
         lanes = [{"lane": name, "http": "httptools", "key_file": None} for name in SIDECARS]
         options = json.dumps(lanes)
-        command: list[str | Path] = [sys.executable, "-m", "tests.late.service", self.seen, options]
+        command: list[str | Path] = [
+            sys.executable,
+            "-m",
+            "tests.campaigns.late.service",
+            self.seen,
+            options,
+        ]
         self.service = Process("service", command, self.folder / "service.log")
         self.service.start()
         async with asyncio.timeout(START_S):

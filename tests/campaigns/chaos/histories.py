@@ -6,8 +6,8 @@ beat. There are no faults, and the calm phase starts at 14,000.
 
 from typing import Any
 
-from tests.chaos.checker import check
-from tests.chaos.history import History, Journal, Record
+from tests.campaigns.chaos.checker import check
+from tests.campaigns.chaos.history import History, Journal, Record
 
 NAMES = ("s1", "s2", "s3")
 PEERS = ("p1", "p2", "p3", "p4", "p5")

@@ -11,10 +11,10 @@ from typing import Any
 
 import msgspec
 
-from sidecar import signer
 from sidecar.audit.read import verifier
 from sidecar.core.log import checkpoint
 from sidecar.core.log.note import NoteKey
+from sidecar.runtime.host import signer
 
 FILE = "history.json"
 LOG_NAME = "log-name.json"  # domain and service: with the key of an instance, the name of its log

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Literal
 
-from tests.chaos.frames import Frames, arguments
-from tests.valkey import HOST
+from tests.campaigns.chaos.frames import Frames, arguments
+from tests.support.valkey import HOST
 
 Kind = Literal["pass", "delay", "cut", "mute", "deaf", "stall", "trickle", "repeat", "swap"]
 MESSAGE = b">3\r\n$7\r\nmessage\r\n"  # a hint, which answers no command

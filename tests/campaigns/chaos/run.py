@@ -7,13 +7,13 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from sidecar import clock
-from tests.chaos import checker, history
-from tests.chaos.actor import Actor
-from tests.chaos.fleet import DOMAIN, Fleet, running
-from tests.chaos.history import History
-from tests.chaos.schedule import CALM_LIMIT_MS, PEERS, QUORUM, SIDECARS, Options
-from tests.late.client import Client
+from sidecar.runtime.host import clock
+from tests.campaigns.chaos import checker, history
+from tests.campaigns.chaos.actor import Actor
+from tests.campaigns.chaos.fleet import DOMAIN, Fleet, running
+from tests.campaigns.chaos.history import History
+from tests.campaigns.chaos.schedule import CALM_LIMIT_MS, PEERS, QUORUM, SIDECARS, Options
+from tests.campaigns.late.client import Client
 
 ASK_S = 0.015  # between the answer and the next request of one client
 STEADY_S = 0.7  # everybody permits for so long before the faults begin, and before the calm ends

@@ -6,7 +6,7 @@ A time is a whole number of milliseconds; a span is half-open, [begin, end). All
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
-from tests.chaos.history import History, Span
+from tests.campaigns.chaos.history import History, Span
 
 Time = tuple[int, int]
 FOREVER = 2**62

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 import uvloop
 
-from tests.chaos import run
-from tests.chaos.figures import figures
-from tests.chaos.run import Result
-from tests.chaos.schedule import Options, Step, draw
+from tests.campaigns.chaos import run
+from tests.campaigns.chaos.figures import figures
+from tests.campaigns.chaos.run import Result
+from tests.campaigns.chaos.schedule import Options, Step, draw
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

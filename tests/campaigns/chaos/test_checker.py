@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from tests.chaos.checker import check, known_at
-from tests.chaos.histories import (
+from tests.campaigns.chaos.checker import check, known_at
+from tests.campaigns.chaos.histories import (
     BEGIN,
     CALM,
     END,
@@ -24,7 +24,7 @@ from tests.chaos.histories import (
     state,
     without,
 )
-from tests.chaos.history import Span
+from tests.campaigns.chaos.history import Span
 
 
 def test_a_correct_history_has_no_violations() -> None:

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.chaos import history as kept
-from tests.chaos import spans
-from tests.chaos.figures import HEAD, figures, total
-from tests.chaos.histories import (
+from tests.campaigns.chaos import history as kept
+from tests.campaigns.chaos import spans
+from tests.campaigns.chaos.figures import HEAD, figures, total
+from tests.campaigns.chaos.histories import (
     BEGIN,
     END,
     TTL_MS,
@@ -18,7 +18,7 @@ from tests.chaos.histories import (
     plain,
     without,
 )
-from tests.chaos.history import History, Span
+from tests.campaigns.chaos.history import History, Span
 
 
 def test_times_are_merged_and_subtracted() -> None:

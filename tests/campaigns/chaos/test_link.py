@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerFault
-from sidecar.sync.redis_client import Peer, PeerError
-from tests.chaos.frames import Frames, arguments
-from tests.chaos.link import PASS, Link, Mode, Network, Trade
-from tests.valkey import HOST, ValkeyServer
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync.redis_client import Peer, PeerError
+from tests.campaigns.chaos.frames import Frames, arguments
+from tests.campaigns.chaos.link import PASS, Link, Mode, Network, Trade
+from tests.support.valkey import HOST, ValkeyServer
 
 pytestmark = pytest.mark.redis
 TIMEOUT_MS = 5_000

@@ -3,11 +3,20 @@
 from dataclasses import replace
 from itertools import combinations
 
-from tests.chaos import schedule
-from tests.chaos.actor import Actor
-from tests.chaos.fleet import Fleet
-from tests.chaos.history import History
-from tests.chaos.schedule import DOWN, KINDS, LINK_MODES, LOSSES, WITHOUT, Options, Step, draw
+from tests.campaigns.chaos import schedule
+from tests.campaigns.chaos.actor import Actor
+from tests.campaigns.chaos.fleet import Fleet
+from tests.campaigns.chaos.history import History
+from tests.campaigns.chaos.schedule import (
+    DOWN,
+    KINDS,
+    LINK_MODES,
+    LOSSES,
+    WITHOUT,
+    Options,
+    Step,
+    draw,
+)
 
 SEEDS = range(1, 200)
 

@@ -6,9 +6,9 @@ python -m tests.conformance --tables    run nothing and keep the results on the 
 
 import sys
 
-from sidecar.cli.conformance import campaign, outcome
-from sidecar.cli.conformance.checks import all_checks
-from tests.conformance import page
+from sidecar.deployment.conformance import campaign, outcome
+from sidecar.deployment.conformance.checks import all_checks
+from tests.campaigns.conformance import page
 
 
 def main():

@@ -4,16 +4,16 @@ import asyncio
 
 import pytest
 
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.local_fleet.fleet import running
-from tests.integration.forks import forked_fleets
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.local_fleet.fleet import running
+from tests.system.integration.forks import forked_fleets
 
 
 # Without __init__.py, the scope "package" would keep its processes busy until the session ends.
 @pytest.fixture(scope="module")
 def deployment(tmp_path_factory):
     deployment = Deployment(tmp_path_factory.mktemp("conformance"))
-    with forked_fleets("sidecar.processes.console"), running(deployment):
+    with forked_fleets("sidecar.console.run"), running(deployment):
         deployment.prepare()
         asyncio.run(deployment.launch())
         yield deployment

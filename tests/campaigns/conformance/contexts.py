@@ -6,7 +6,6 @@ peers as the profile demands.
 
 from collections.abc import Sequence
 
-from sidecar.cli.manifests import loader
 from sidecar.core import canonical
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.follower import events as ev
@@ -18,8 +17,9 @@ from sidecar.core.objects import report
 from sidecar.core.objects.trust import Limits, Quorum, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import profile
-from tests import builders, covering
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from tests.support import builders, covering
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies" / "profiles"
 LOOSE = LeaseTerms(60_000, 100, 2000, "clock")

@@ -2,10 +2,10 @@
 
 import re
 
-from sidecar.cli.conformance import outcome
-from sidecar.cli.conformance.checks import all_checks
+from sidecar.deployment.conformance import outcome
+from sidecar.deployment.conformance.checks import all_checks
 from sidecar.explain.requirements import ITEMS, SECTIONS
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 PATH = ROOT / "docs" / "conformance.md"
 BEGIN, END = "<!-- items: made by python -m tests.conformance -->", "<!-- /items -->"

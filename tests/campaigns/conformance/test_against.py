@@ -7,9 +7,9 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar import __version__
-from sidecar.cli.conformance.checks import all_checks, read_only
 from sidecar.cli.main import epochgate
 from sidecar.core.log.record import TEST_ANNOTATION
+from sidecar.deployment.conformance.checks import all_checks, read_only
 from sidecar.explain import requirement_results
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]

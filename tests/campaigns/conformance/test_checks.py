@@ -5,12 +5,12 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.cli.conformance import campaign
-from sidecar.cli.conformance.check import BrokenError
-from sidecar.cli.conformance.checks import all_checks, profiles
-from sidecar.cli.conformance.demands import in_force, put_profile
-from sidecar.cli.conformance.region import second_region
-from sidecar.cli.local_fleet.processes import listens, paused
+from sidecar.deployment.conformance import campaign
+from sidecar.deployment.conformance.check import BrokenError
+from sidecar.deployment.conformance.checks import all_checks, profiles
+from sidecar.deployment.conformance.demands import in_force, put_profile
+from sidecar.deployment.conformance.region import second_region
+from sidecar.deployment.local_fleet.processes import listens, paused
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

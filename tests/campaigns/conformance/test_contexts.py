@@ -8,8 +8,8 @@ import pytest
 
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.conformance.contexts import Context
+from tests.campaigns.conformance.contexts import Context
+from tests.support import builders
 
 # The sidecars are configured with `freshness: clock`. Where the profile demands `nonce`, a lease
 # therefore needs both. Its skew is the smaller one of the profile and the trust document (100 ms).

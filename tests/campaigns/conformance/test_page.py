@@ -1,6 +1,6 @@
 """docs/conformance.md lists every item with its checks."""
 
-from tests.conformance import page
+from tests.campaigns.conformance import page
 
 
 def test_the_tables_are_up_to_date():

@@ -5,7 +5,7 @@ import statistics
 
 import click
 
-from tests.decade.run import run
+from tests.campaigns.decade.run import run
 
 
 def show_progress(day):

@@ -8,8 +8,8 @@ from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.trust_floors import FleetState, next_floors
 from sidecar.core.objects import compaction, halt, trust
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.core.issuer_world import HALTS, TRUST
+from tests.support import builders
 
 
 class Operator:

@@ -10,9 +10,9 @@ from sidecar.core.issuer import state as issued
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects import report
 from sidecar.core.peers import high_water_marks, redis_keys
-from sidecar.signer import sign
-from tests import builders
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import DOMAIN, PEERS, World
+from tests.support import builders
 
 
 class Authority(World):

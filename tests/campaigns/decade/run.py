@@ -11,17 +11,17 @@ import time
 from dataclasses import dataclass, field, replace
 
 from sidecar.authority.growth import limits, peer_usage
-from sidecar.bounded_read import MIB
 from sidecar.core import envelope
 from sidecar.core.decision.snapshot import State
 from sidecar.core.follower import events as ev
 from sidecar.core.issuer.state import DOCUMENTS_MAX
 from sidecar.core.objects import halt, report, trust
 from sidecar.core.objects.trust import Role
-from tests.builders import DAY_MS
+from sidecar.runtime.host.bounded_read import MIB
+from tests.campaigns.decade.operator import Operator
+from tests.campaigns.decade.processes import Authority, Pod
 from tests.core.issuer_world import HALTS, PEERS, REPORTS, TRUST, Memory
-from tests.decade.operator import Operator
-from tests.decade.processes import Authority, Pod
+from tests.support.builders import DAY_MS
 
 ROLES = (Role.BEAT, Role.EPOCH, Role.HALT, Role.ROOT, Role.RESUME)
 STEPS_MAX = 8  # beats and rounds until all sidecars have followed; one more for each trust version

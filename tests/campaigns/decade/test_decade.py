@@ -3,7 +3,7 @@
 import pytest
 
 from sidecar.core.objects import compaction
-from tests.decade.run import run
+from tests.campaigns.decade.run import run
 
 pytestmark = pytest.mark.slow
 

@@ -7,10 +7,10 @@ make evidence ARGS="tamper --records 1000 --every 7"
 import argparse
 import random
 
-from tests import long_run
-from tests.evidence import disks, faults, interop, kill, syscalls, tamper
-from tests.evidence.report import Part
-from tests.long_run import say, table
+from tests.campaigns.evidence import disks, faults, interop, kill, syscalls, tamper
+from tests.campaigns.evidence.report import Part
+from tests.support import long_run
+from tests.support.long_run import say, table
 
 
 def _tamper(chosen, tell, _):

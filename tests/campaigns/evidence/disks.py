@@ -19,15 +19,15 @@ from pathlib import Path
 
 import aiohttp
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import verifier
-from tests import mounted
-from tests.evidence import aftermath, stage, tracing
-from tests.evidence.report import Line, Part
-from tests.evidence.stage import Clients, Upstream
-from tests.integration.harness import Hand, Sidecar
-from tests.late.pauses import strace_missing
+from sidecar.runtime.host import clock
+from tests.campaigns.evidence import aftermath, stage, tracing
+from tests.campaigns.evidence.report import Line, Part
+from tests.campaigns.evidence.stage import Clients, Upstream
+from tests.campaigns.late.pauses import strace_missing
+from tests.support import mounted
+from tests.system.integration.harness import Hand, Sidecar
 
 CLOSED_S = 15.0
 START_S = 60.0

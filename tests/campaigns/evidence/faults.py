@@ -13,9 +13,9 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
 
-from tests.evidence import aftermath, tracing
-from tests.evidence.report import Line, Part, first_of
-from tests.evidence.writer import (
+from tests.campaigns.evidence import aftermath, tracing
+from tests.campaigns.evidence.report import Line, Part, first_of
+from tests.campaigns.evidence.writer import (
     BROKE,
     DENIED,
     ENDED,
@@ -26,7 +26,7 @@ from tests.evidence.writer import (
     forking,
     writing,
 )
-from tests.late.pauses import strace_missing
+from tests.campaigns.late.pauses import strace_missing
 
 RECORDS = 30
 FIRST, SECOND = 4, 2  # append, and other call, that is the first to fail of a writer

@@ -18,10 +18,10 @@ from sidecar.core import canonical
 from sidecar.core.log import note
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit import journals
-from tests.evidence.report import Line, first_of
-from tests.evidence.specimen import Specimen, make
+from tests.campaigns.evidence.report import Line, first_of
+from tests.campaigns.evidence.specimen import Specimen, make
 
 STEP = 7  # records from one state of a log to the next
 

@@ -20,8 +20,8 @@ from pathlib import Path
 from sidecar.audit.read import prover
 from sidecar.core.log import merkle, proof, tiles
 from tests.audit import journals
-from tests.evidence import specimen
-from tests.evidence.report import Line, Part
+from tests.campaigns.evidence import specimen
+from tests.campaigns.evidence.report import Line, Part
 
 GO = shutil.which("go")
 SOURCE = Path(__file__).parent / "interop"

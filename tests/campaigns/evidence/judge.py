@@ -18,7 +18,7 @@ from itertools import accumulate
 from sidecar.audit.format.hash_chain import HashChain
 from sidecar.core.log import merkle
 from sidecar.core.reason import ProtocolError
-from tests.evidence.specimen import Specimen
+from tests.campaigns.evidence.specimen import Specimen
 
 
 class Verdict(Enum):

@@ -16,10 +16,10 @@ from pathlib import Path
 
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import verifier
-from tests.evidence import stage
-from tests.evidence.report import Line, first_of
-from tests.evidence.stage import Clients, Upstream
-from tests.integration.harness import Hand, Sidecar
+from tests.campaigns.evidence import stage
+from tests.campaigns.evidence.report import Line, first_of
+from tests.campaigns.evidence.stage import Clients, Upstream
+from tests.system.integration.harness import Hand, Sidecar
 
 LANES = 3  # sidecars side by side: a start waits more than it computes
 FOLDER_RUNS = 25  # kills of one journal, then a new one

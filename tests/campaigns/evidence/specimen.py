@@ -6,8 +6,8 @@ from pathlib import Path
 
 from sidecar.audit.format import segments
 from sidecar.core.decision.gate import Gate
-from tests import builders
 from tests.audit import journals
+from tests.support import builders
 
 STEPS = 5  # permit, its outcome, denial, permit, its outcome
 

@@ -12,10 +12,10 @@ from pathlib import Path
 import aiohttp
 from aiohttp import web
 
-from sidecar import clock
-from tests import builders
-from tests.integration.harness import Hand, Sidecar
-from tests.valkey import HOST, ValkeyServer
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import Hand, Sidecar
 
 CLIENTS = 4  # of one sidecar
 SERVED_S = 30.0

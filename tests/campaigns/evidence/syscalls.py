@@ -11,10 +11,10 @@ from pathlib import Path
 
 from sidecar.audit.format import segments
 from tests.audit import journals
-from tests.evidence import aftermath, specimen, tracing
-from tests.evidence.report import Line, Part, first_of
-from tests.evidence.writer import ENDED, SEGMENT_BYTES, Writer, forking, killed, writing
-from tests.late.pauses import strace_missing
+from tests.campaigns.evidence import aftermath, specimen, tracing
+from tests.campaigns.evidence.report import Line, Part, first_of
+from tests.campaigns.evidence.writer import ENDED, SEGMENT_BYTES, Writer, forking, killed, writing
+from tests.campaigns.late.pauses import strace_missing
 
 RECORDS = 30
 LIMIT = 1_000

@@ -18,10 +18,10 @@ from sidecar.audit.read import verifier
 from sidecar.audit.write.recovery import read_journal
 from sidecar.core.reason import ProtocolError
 from tests.audit import journals
-from tests.evidence import crowd, forge
-from tests.evidence.judge import Judge, Verdict
-from tests.evidence.report import Line, first_of
-from tests.evidence.specimen import Specimen, make
+from tests.campaigns.evidence import crowd, forge
+from tests.campaigns.evidence.judge import Judge, Verdict
+from tests.campaigns.evidence.report import Line, first_of
+from tests.campaigns.evidence.specimen import Specimen, make
 
 CHUNK = 50  # records that a worker takes at a time
 FIRST = 5  # violations that a worker tells of each kind

@@ -16,7 +16,7 @@ from collections import Counter
 import pytest
 
 from tests.console.fleet import CHAT, DENIED, ConsoleFleet, running
-from tests.integration.forks import forked_fleets
+from tests.system.integration.forks import forked_fleets
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -101,7 +101,7 @@ class Story(ConsoleFleet):
 @pytest.fixture(scope="module")
 def story(tmp_path_factory):
     fleet = Story(tmp_path_factory.mktemp("auditor"))
-    with forked_fleets("sidecar.processes.console"), running(fleet):
+    with forked_fleets("sidecar.console.run"), running(fleet):
         fleet.open()
         fleet.happen()
         yield fleet

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.evidence import disks
-from tests.evidence.report import Part
+from tests.campaigns.evidence import disks
+from tests.campaigns.evidence.report import Part
 
 pytestmark = [pytest.mark.slow, pytest.mark.redis]
 

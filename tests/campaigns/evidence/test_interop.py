@@ -4,7 +4,7 @@ import json
 import random
 from pathlib import Path
 
-from tests.evidence import interop
+from tests.campaigns.evidence import interop
 
 
 def test_altered_proofs_are_refused(tmp_path: Path) -> None:

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.evidence import kill, specimen
-from tests.evidence.kill import Found, Journal, Lane, Plain
-from tests.evidence.stage import Upstream
-from tests.integration.harness import Sidecar
+from tests.campaigns.evidence import kill, specimen
+from tests.campaigns.evidence.kill import Found, Journal, Lane, Plain
+from tests.campaigns.evidence.stage import Upstream
+from tests.system.integration.harness import Sidecar
 
 pytestmark = pytest.mark.slow
 

@@ -7,9 +7,9 @@ import pytest
 
 from sidecar.audit.format import segments
 from tests.audit import journals
-from tests.evidence import aftermath, faults, specimen, syscalls
-from tests.evidence.report import Part
-from tests.late.pauses import strace_missing
+from tests.campaigns.evidence import aftermath, faults, specimen, syscalls
+from tests.campaigns.evidence.report import Part
+from tests.campaigns.late.pauses import strace_missing
 
 pytestmark = pytest.mark.slow
 

@@ -11,10 +11,10 @@ from sidecar.audit.read import rollback_check, verifier
 from sidecar.core.log import merkle, record
 from sidecar.core.log.note import NoteKey
 from tests.audit import journals
-from tests.evidence import forge, specimen, tamper
-from tests.evidence.judge import Judge, Verdict
-from tests.evidence.report import Line
-from tests.evidence.specimen import Specimen
+from tests.campaigns.evidence import forge, specimen, tamper
+from tests.campaigns.evidence.judge import Judge, Verdict
+from tests.campaigns.evidence.report import Line
+from tests.campaigns.evidence.specimen import Specimen
 
 RECORDS, SIGNED = 12, 9
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.late.pauses import STRACE
+from tests.campaigns.late.pauses import STRACE
 
 ATTACH_S = 10.0
 FILES = (

@@ -14,12 +14,12 @@ from multiprocessing.context import ForkServerContext, ForkServerProcess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from sidecar import clock
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
 from sidecar.audit.write.sequencer import Sequencer
-from sidecar.config import sections
 from sidecar.core.decision.gate import Gate
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock
 from tests.audit import journals
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ def _decide(gate: Gate, recorder: Recorder) -> bytes:
 def forking() -> ForkServerContext:
     """Where writers come from."""
     context = multiprocessing.get_context("forkserver")
-    context.set_forkserver_preload(["tests.evidence.writer"])
+    context.set_forkserver_preload(["tests.campaigns.evidence.writer"])
     return context
 
 

@@ -14,8 +14,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from tests import programs
-from tests.paths import ROOT
+from tests.support import programs
+from tests.support.paths import ROOT
 
 CACHE = programs.prefix().parent / "image"
 # The variables that lead pip to a mirror.

@@ -5,10 +5,10 @@ from itertools import count
 
 import pytest
 
-from tests import programs
-from tests.image.build import Builder
-from tests.image.containers import Container
-from tests.integration.namespaces import Namespace
+from tests.campaigns.image.build import Builder
+from tests.campaigns.image.containers import Container
+from tests.support import programs
+from tests.system.integration.namespaces import Namespace
 
 
 @pytest.fixture(scope="session")

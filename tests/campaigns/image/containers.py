@@ -5,7 +5,7 @@ import os
 import subprocess
 import time
 
-from tests import programs
+from tests.support import programs
 
 USER = 17117
 LIMIT_S = 60

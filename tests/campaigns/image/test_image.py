@@ -16,12 +16,12 @@ import pytest
 import trustme
 import yaml
 
-from sidecar.cli.local_fleet import configuration
-from tests import programs
-from tests.image.build import run
-from tests.image.containers import USER
-from tests.paths import ROOT
-from tests.valkey import ValkeyServer
+from sidecar.deployment.local_fleet import configuration
+from tests.campaigns.image.build import run
+from tests.campaigns.image.containers import USER
+from tests.support import programs
+from tests.support.paths import ROOT
+from tests.support.valkey import ValkeyServer
 
 PYTHON = ["python", "-I", "-c"]
 STATE = {"dir": "/var/lib/epochgate/state"}
@@ -185,7 +185,7 @@ def test_both_targets_install_the_rules_with_net_admin_alone(target, start, conf
 def test_the_image_has_grpc_and_compiled_code_but_no_pip(start):
     code = """
 import importlib.util, json, os
-import sidecar.ext_authz.grpc_server, sidecar.proxy.exchange as exchange
+import sidecar.gate.ext_authz.grpc_server, sidecar.gate.proxy.exchange as exchange
 tools = [name for name in ("pip", "setuptools", "ensurepip") if importlib.util.find_spec(name)]
 print(os.getuid(), exchange.__file__.endswith(".so"), os.path.exists(json.__cached__), tools)
 """
@@ -224,7 +224,7 @@ def test_the_compile_step_gives_the_same_files_twice(builder, image):
 
     with ThreadPoolExecutor() as threads:
         first, second = threads.map(compile_once, range(2))
-    assert "sidecar/clock." in first
+    assert "sidecar/runtime/host/clock." in first
     assert first == second
 
 

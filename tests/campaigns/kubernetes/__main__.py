@@ -14,8 +14,8 @@ import tempfile
 from contextlib import suppress
 from pathlib import Path
 
-from tests.kubernetes.control_plane import ControlPlane
-from tests.kubernetes.release import Release
+from tests.campaigns.kubernetes.control_plane import ControlPlane
+from tests.campaigns.kubernetes.release import Release
 
 
 def main():

@@ -6,8 +6,8 @@ creates objects outside of namespaces, such as admission policies, deletes them 
 
 import pytest
 
-from tests.kubernetes.control_plane import ControlPlane
-from tests.kubernetes.release import Release
+from tests.campaigns.kubernetes.control_plane import ControlPlane
+from tests.campaigns.kubernetes.release import Release
 
 
 @pytest.fixture(scope="session")

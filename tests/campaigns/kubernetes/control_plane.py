@@ -17,8 +17,8 @@ from pathlib import Path
 
 import trustme
 
-from tests import programs
-from tests.kubernetes.api import Api, ApiError, until
+from tests.campaigns.kubernetes.api import Api, ApiError, until
+from tests.support import programs
 
 SERVICE_NETWORK = "10.96.0.0/16"
 _CONTROLLERS = (

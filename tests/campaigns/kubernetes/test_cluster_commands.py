@@ -9,11 +9,11 @@ import shutil
 import pytest
 import yaml
 
+from sidecar import terminal
 from sidecar.audit.store.tokens import service_token
-from sidecar.cli.output import console
-from sidecar.cli.scaffold import accounts
-from tests.kubernetes.end_to_end.workload import manifests
-from tests.kubernetes.release import NAME, NAMESPACE
+from sidecar.deployment.scaffold import accounts
+from tests.campaigns.kubernetes.end_to_end.workload import manifests
+from tests.campaigns.kubernetes.release import NAME, NAMESPACE
 
 STORE_MASTER = "epochgate-log-store-master"
 AUTHORITY_SECRET = "epochgate-authority-1"
@@ -46,7 +46,7 @@ def installed(cluster, release, tmp_path_factory):
 
 def test_pods_that_do_not_start_are_named_with_the_next_step(installed):
     _, done = installed
-    assert done.returncode == console.TIMED_OUT, done.stderr
+    assert done.returncode == terminal.TIMED_OUT, done.stderr
     assert "epochgate-peer-1: " in done.stderr
     assert "describe pods" in done.stderr
 
@@ -69,14 +69,14 @@ def test_a_second_installation_keeps_a_key_that_was_rotated_in_the_cluster(insta
     rotated = {"stringData": {"beat.json": "newer"}}
     api.patch("Secret", AUTHORITY_SECRET, rotated, NAMESPACE)
     master = data(api, STORE_MASTER)
-    assert install(cluster, folder).returncode == console.TIMED_OUT
+    assert install(cluster, folder).returncode == terminal.TIMED_OUT
     assert data(api, AUTHORITY_SECRET)["beat.json"] == "newer"
     assert data(api, STORE_MASTER) == master
 
 
 def test_another_fleet_of_the_same_name_does_not_replace_it(installed, cluster, api, tmp_path):
     done = install(cluster, init(cluster, tmp_path))
-    assert done.returncode == console.CONFIGURATION
+    assert done.returncode == terminal.CONFIGURATION
     assert "already runs the domain prod with other keys" in done.stderr
     trust = api.get("ConfigMap", "epochgate-trust", NAMESPACE)["data"]["trust.json"]
     assert trust.strip() == (installed[0] / "trust.json").read_text().strip()
@@ -86,7 +86,7 @@ def test_a_misspelt_value_is_refused_before_the_cluster_changes(installed, clust
     folder = shutil.copytree(installed[0], tmp_path / "copy")
     (folder / "values.yaml").write_text("namespaces: [never]\nregoin: eu\n")
     done = install(cluster, folder)
-    assert done.returncode != console.TIMED_OUT
+    assert done.returncode != terminal.TIMED_OUT
     assert "regoin" in done.stderr
     assert api.get("Namespace", "never") is None
 

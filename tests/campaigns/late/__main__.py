@@ -5,9 +5,9 @@ import asyncio
 import tempfile
 from pathlib import Path
 
-from tests import long_run
-from tests.late import campaign
-from tests.valkey import ValkeyServer
+from tests.campaigns.late import campaign
+from tests.support import long_run
+from tests.support.valkey import ValkeyServer
 
 
 def main(words):

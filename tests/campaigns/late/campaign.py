@@ -20,14 +20,14 @@ import aiohttp
 
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Limits
-from tests import builders
-from tests.integration.harness import Hand
-from tests.late import verdict
-from tests.late.lane import LIMIT_S, SKEW_MS, TTL_MS, Lane, LateSidecar
-from tests.late.launcher import POINTS
-from tests.late.pauses import Freezer, Stopped, freezer, strace_missing
-from tests.late.verdict import Row
-from tests.valkey import HOST, ValkeyServer
+from tests.campaigns.late import verdict
+from tests.campaigns.late.lane import LIMIT_S, SKEW_MS, TTL_MS, Lane, LateSidecar
+from tests.campaigns.late.launcher import POINTS
+from tests.campaigns.late.pauses import Freezer, Stopped, freezer, strace_missing
+from tests.campaigns.late.verdict import Row
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import Hand
 
 BEAT_S = 0.05
 SYNC = {
@@ -128,7 +128,7 @@ def _service(folder: Path, lanes: list[Lane]) -> Iterator[dict[str, int]]:
         [
             sys.executable,
             "-m",
-            "tests.late.service",
+            "tests.campaigns.late.service",
             str(folder / "seen"),
             json.dumps(told),
         ],

@@ -7,7 +7,7 @@ write that the sidecar made after its look; a body that came later may rest on a
 import asyncio
 import re
 
-from tests.valkey import HOST
+from tests.support.valkey import HOST
 
 BODY = b"{}"
 LIMIT_S = 60.0  # an answer that does not come is a failure of the test

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import aiohttp
 
-from tests.integration.harness import Sidecar
-from tests.late.client import Client
-from tests.late.launcher import LATE_BODY, POINTS
-from tests.late.pauses import Call, Delays, Freezer, Pause, Stopped
-from tests.valkey import HOST
+from tests.campaigns.late.client import Client
+from tests.campaigns.late.launcher import LATE_BODY, POINTS
+from tests.campaigns.late.pauses import Call, Delays, Freezer, Pause, Stopped
+from tests.support.valkey import HOST
+from tests.system.integration.harness import Sidecar
 
 TTL_MS = 240  # as short as the configuration may say, with what a slow machine needs for a round
 SKEW_MS = 20
@@ -47,7 +47,7 @@ class LateSidecar(Sidecar):
         switch = {"LATE_FREEZE": str(self.freezer.switch)} if self.freezer else {}
         with (self.folder / "log").open("ab") as log:
             self._child = subprocess.Popen(
-                [sys.executable, "-m", "tests.late.launcher", "--config",
+                [sys.executable, "-m", "tests.campaigns.late.launcher", "--config",
                  str(self.folder / "sidecar.yaml")],
                 stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
                 env={**os.environ, **switch},

@@ -1,6 +1,6 @@
 """A sidecar that stops itself at one exact point of the forward path, when a request asks for it.
 
-    python -m tests.late.launcher --config FILE
+    python -m tests.campaigns.late.launcher --config FILE
 
 It is the unmodified program; around a few of its calls stands a check of the request's
 `x-stop-at` header, because nobody can hit a window of a microsecond from outside. How it stops is
@@ -14,10 +14,10 @@ import threading
 from pathlib import Path
 from typing import Any
 
-from sidecar import clock
 from sidecar.audit.write.recorder import Recorder
 from sidecar.core.decision.gate import Permit
-from sidecar.proxy.upstream.connection import UpstreamConnection
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from sidecar.runtime.host import clock
 
 # In the order in which a permitted request passes them, and what a stop of the length of a lease
 # must lead to: the write must not happen, or must prove late, or was in time.
@@ -117,6 +117,6 @@ def wrap() -> None:
 
 if __name__ == "__main__":
     wrap()
-    from sidecar.processes.run import run_main
+    from sidecar.roles import run_main
 
     run_main(["sidecar", *sys.argv[1:]])

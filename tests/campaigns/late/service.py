@@ -1,6 +1,6 @@
 """The services behind: uvicorn, with or without the fence, writing down when each request came.
 
-    python -m tests.late.service LOG '[{"lane": "a", "http": "h11", "key_file": null}]'
+    python -m tests.campaigns.late.service LOG '[{"lane": "a", "http": "h11", "key_file": null}]'
 
 The kernel stamps each segment when it is handed over, so the log says when a request was *written*,
 however late this process gets round to reading it. A fenced lane has its own server with the

@@ -7,12 +7,12 @@ import asyncio
 
 import pytest
 
-from tests.late import campaign
-from tests.late.campaign import Found, Plan
-from tests.late.conftest import REPORT
-from tests.late.lane import CALLS
-from tests.late.launcher import ABORTS, IN_TIME, LATE, LATE_BODY
-from tests.valkey import ValkeyServer
+from tests.campaigns.late import campaign
+from tests.campaigns.late.campaign import Found, Plan
+from tests.campaigns.late.conftest import REPORT
+from tests.campaigns.late.lane import CALLS
+from tests.campaigns.late.launcher import ABORTS, IN_TIME, LATE, LATE_BODY
+from tests.support.valkey import ValkeyServer
 
 STOPS_MIN = 300
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from tests.late.verdict import MS, Row, ends, judge, permits, table
+from tests.campaigns.late.verdict import MS, Row, ends, judge, permits, table
 
 WALL_MS, BOOT_MS = 1_760_000_000_000, 5_000
 

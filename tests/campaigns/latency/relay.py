@@ -1,4 +1,4 @@
-"""A proxy with a planted fault before a gate: python -m tests.latency.relay PORT FAULT"""
+"""A proxy with a planted fault before a gate: python -m tests.campaigns.latency.relay PORT FAULT"""
 
 import contextlib
 import socket

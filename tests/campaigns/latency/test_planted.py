@@ -13,7 +13,7 @@ from click.testing import CliRunner
 
 from benchmarks import latency
 from sidecar.cli.main import epochgate
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 PERIOD_MS = 4
 
@@ -56,7 +56,7 @@ def real_time(fleet):
 
 @contextlib.contextmanager
 def relayed(gate, fault):
-    command = [sys.executable, "-m", "tests.latency.relay", gate, fault]
+    command = [sys.executable, "-m", "tests.campaigns.latency.relay", gate, fault]
     with subprocess.Popen(command, cwd=ROOT, stdout=subprocess.PIPE, text=True) as process:
         try:
             yield process.stdout.readline().strip()

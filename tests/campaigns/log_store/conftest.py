@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.integration.conftest import forks, peers, service, shared_valkeys, world  # noqa: F401
-from tests.log_store.parts import Pod, Served
+from tests.campaigns.log_store.parts import Pod, Served
+from tests.system.integration.conftest import forks, peers, service, shared_valkeys, world  # noqa: F401
 
 
 @pytest.fixture

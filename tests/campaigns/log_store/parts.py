@@ -9,7 +9,6 @@ import aiohttp
 import msgspec
 from aiohttp import web
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints, log_start, segments, upload
 from sidecar.audit.read import verifier
 from sidecar.audit.sinks import cursor, feed
@@ -22,18 +21,19 @@ from sidecar.audit.store.tokens import Tokens
 from sidecar.audit.write import prune
 from sidecar.audit.write.journal import Journal
 from sidecar.audit.write.recorder import Recorder
-from sidecar.config import sections
-from sidecar.config.credential_files import SecretFile
-from sidecar.config.roles.log_store import LogStoreConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import Tree, leaf_hash
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import report
-from sidecar.processes.parts.sinks import in_thread
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.gate.recording.sinks import in_thread
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.credential_files import SecretFile
+from sidecar.runtime.config.roles.log_store import LogStoreConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit.journals import BOOT, DENIAL, DIGEST_KEY, HEAD
+from tests.support import builders
 
 TOKEN, MASTER = "the-token", "the-master"
 SEGMENT_BYTES = 2000  # four records

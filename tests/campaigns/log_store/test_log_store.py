@@ -14,20 +14,20 @@ import click
 import pytest
 
 from sidecar.audit.store import listing
+from sidecar.audit.store.log_store_metrics import LogStoreMetrics
+from sidecar.audit.store.run import run_log_store
 from sidecar.audit.store.tokens import service_token
 from sidecar.cli.audit import stored_logs
 from sidecar.cli.main import main
 from sidecar.cli.options.journal_options import format_time
-from sidecar.cli.output.console import CliError
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_log_store
-from sidecar.processes.log_store import run_log_store
-from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
-from tests.config import builders
-from tests.integration.harness import LIMIT_S
-from tests.log_store.parts import MASTER, TOKEN, Pod, lines_of
-from tests.paths import ROOT
-from tests.valkey import free_port
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_log_store
+from sidecar.terminal import CliError
+from tests.campaigns.log_store.parts import MASTER, TOKEN, Pod, lines_of
+from tests.runtime.config import builders
+from tests.support.paths import ROOT
+from tests.support.valkey import free_port
+from tests.system.integration.harness import LIMIT_S
 
 PORT = free_port()
 SINK = {

@@ -8,15 +8,15 @@ import shutil
 
 import pytest
 
-from sidecar import atomic_file
 from sidecar.audit.format import checkpoints, segments, upload
 from sidecar.audit.read import verifier
 from sidecar.audit.sinks.log_store import pod_name
 from sidecar.audit.store import receiver, stored_log
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
+from sidecar.runtime.host import atomic_file
 from tests.audit.sinks.parts import Receiver as OtherServer
-from tests.log_store.parts import TOKEN, Pod, assert_complete, files_of, lines_of
+from tests.campaigns.log_store.parts import TOKEN, Pod, assert_complete, files_of, lines_of
 
 
 async def test_a_copy_has_the_files_of_the_original_also_after_a_restart(served, pod):

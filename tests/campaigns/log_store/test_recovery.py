@@ -5,15 +5,15 @@ import shutil
 
 import pytest
 
-from sidecar import atomic_file
 from sidecar.audit.format import segments
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.exporter import MissingRecordsError, SinkError
 from sidecar.audit.store import stored_log
 from sidecar.audit.store.store import SET_ASIDE
+from sidecar.runtime.host import atomic_file
 from tests.audit.journals import ORIGIN, make_journal, write_checkpoint
 from tests.audit.sinks.parts import Clock, RecordingExporter, ShipperRig
-from tests.log_store.parts import assert_complete, lines_of
+from tests.campaigns.log_store.parts import assert_complete, lines_of
 
 
 async def test_a_crash_at_any_flush_loses_nothing_and_needs_no_repair(

@@ -2,9 +2,9 @@
 
 import os
 
-from sidecar import clock
 from sidecar.audit.store import retention, store
-from tests.log_store.parts import Pod, assert_complete
+from sidecar.runtime.host import clock
+from tests.campaigns.log_store.parts import Pod, assert_complete
 
 HOUR_MS = 3_600_000
 

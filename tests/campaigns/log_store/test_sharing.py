@@ -8,16 +8,16 @@ from itertools import count
 
 import pytest
 
-from sidecar import clock
 from sidecar.audit.format import upload
 from sidecar.audit.store import receiver, retention, shares, store
+from sidecar.audit.store.log_store_metrics import LogStoreMetrics
 from sidecar.audit.store.tokens import Tokens, service_token
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_log_store
-from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
-from tests.config import builders
-from tests.log_store.parts import MASTER, TOKEN, Pod, assert_complete, files_of
-from tests.log_store.test_retention import HOUR_MS, make_old
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_log_store
+from sidecar.runtime.host import clock
+from tests.campaigns.log_store.parts import MASTER, TOKEN, Pod, assert_complete, files_of
+from tests.campaigns.log_store.test_retention import HOUR_MS, make_old
+from tests.runtime.config import builders
 
 BUDGET = 1024 * 1024
 

@@ -7,11 +7,11 @@ import argparse
 import tempfile
 from pathlib import Path
 
-from tests import long_run
-from tests.long_run import progress, say, table
-from tests.model import spin
-from tests.model.spin import MissingToolError, ModelError
-from tests.model.variants import ALL
+from tests.campaigns.model import spin
+from tests.campaigns.model.spin import MissingToolError, ModelError
+from tests.campaigns.model.variants import ALL
+from tests.support import long_run
+from tests.support.long_run import progress, say, table
 
 USAGE, UNAVAILABLE = 64, 69  # sysexits.h
 HEADS = ("model", "variant", "what is different", "expected", "seen", "states", "s")

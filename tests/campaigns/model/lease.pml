@@ -15,7 +15,7 @@ THE RULES, AND THE CODE THAT KEEPS THEM
   the date of a beat is checked when the beat has arrived          core/lease/lease.py: check_beat_age
   QUORUM peers agree on one epoch, with a strictly newer beat      core/lease/quorum.py, core/follower/state.py
   the wall clock is not behind the dates of used beats             core/follower/beat_clock.py: correct
-  checked, written, checked again, and checked by the receiver     proxy/exchange.py, fence/check.py
+  checked, written, checked again, and checked by the receiver     gate/proxy/exchange.py, fence/check.py
 
 ASSUMED
   Signatures are valid (see rotation.pml for keys), and the stored state is correct (restart.pml). Clock

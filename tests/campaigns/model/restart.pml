@@ -14,7 +14,7 @@ THE RULES, AND THE CODE THAT KEEPS THEM
   no epoch below the marked one, and only newer beats              core/follower/state.py: is_rollback, is_newer
   an order that a beat names has to be known first (EG907)         core/follower/state.py: holds_from_beat
   a damaged file is corrupt (EG405) and never missing              core/peers/high_water_marks.py: decode
-  it is replaced as a whole, and flushed before it counts          atomic_file.py, sync/marks_file.py
+  it is replaced as a whole, and flushed before it counts          runtime/host/atomic_file.py, gate/lease/marks_file.py
 
 ASSUMED
   Signatures are valid. There is one store at a time, which replaces the file completely or not at all.

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.model.variants import Variant
+from tests.campaigns.model.variants import Variant
 
 HINT = "Debian, Ubuntu: apt-get install spin gcc"
 DEPTH_MAX = 1_000_000  # steps of one path; a longer one is an error

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.model import __main__ as command
-from tests.model import spin
-from tests.model.spin import MissingToolError, ModelError
-from tests.model.variants import ALL, FOLDER, LEASE, Variant
+from tests.campaigns.model import __main__ as command
+from tests.campaigns.model import spin
+from tests.campaigns.model.spin import MissingToolError, ModelError
+from tests.campaigns.model.variants import ALL, FOLDER, LEASE, Variant
 
 README = FOLDER / "README.md"
 SOURCES = FOLDER.parent.parent / "sidecar"

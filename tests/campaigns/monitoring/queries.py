@@ -3,8 +3,7 @@
 import json
 import re
 
-from tests import runbook_pages
-from tests.monitoring import dashboards
+from tools import dashboards, runbook_pages
 
 SELECTOR = re.compile(r"\b((?:epochgate|process)_\w+)(?:\{([^}]*)\})?")
 

@@ -22,14 +22,14 @@ import urllib.request
 import pytest
 import yaml
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.local_fleet.processes import HOST, Process
-from tests import runbook_pages
-from tests.monitoring import queries
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from tests.campaigns.monitoring import queries
+from tests.support.paths import ROOT
+from tools import runbook_pages
 
 LIMIT_S = 90
 LOOPBACK = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -93,7 +93,7 @@ class Monitored:
         self.clock = folder / "small.clock"
         self.clock.write_bytes(bytes(8))
         shifted = ["env", f"DRILL_CLOCK={self.clock}", f"PYTHONPATH={ROOT}", sys.executable]
-        shifted += ["-m", "tests.drills.harness.shifted_clock"]
+        shifted += ["-m", "tests.system.drills.harness.shifted_clock"]
         self.small = fleet.add_sidecar("small", {"audit": tiny}, shifted)
         self.prometheus = Prometheus(folder)
         self.paths = [CHAT]

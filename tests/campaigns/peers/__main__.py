@@ -15,10 +15,10 @@ import asyncio
 import tempfile
 from pathlib import Path
 
-from tests import long_run
-from tests.peers import ways
-from tests.peers.fleet import ROOT
-from tests.peers.run import Options, run
+from tests.campaigns.peers import ways
+from tests.campaigns.peers.fleet import ROOT
+from tests.campaigns.peers.run import Options, run
+from tests.support import long_run
 
 
 def main(words):

@@ -17,14 +17,14 @@ from typing import Any
 
 import aiohttp
 
-from sidecar import clock
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import TrustPlan
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.core.objects.trust import Limits, Quorum
-from tests import builders
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.paths import ROOT
 
 LAUNCHER = Path(__file__).with_name("launcher.py")
 START_S = 60.0

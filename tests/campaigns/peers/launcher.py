@@ -1,6 +1,6 @@
 """Run `epochgate` with a name server of the tests, and measure its event loop.
 
-    python -P tests/peers/launcher.py run sidecar --config FILE
+    python -P tests/campaigns/peers/launcher.py run sidecar --config FILE
 
 NAMES=FILE   a JSON file, read for each look-up: name -> addresses, "hang" or "fail" TURNS=FILE
 use asyncio's event loop, and write the CPU time of its longest turn to this file

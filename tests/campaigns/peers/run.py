@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.integration.harness import Service
-from tests.peers.fleet import ROOT, Fleet
-from tests.peers.ways import Scene, Way
-from tests.tls import Authority, TlsServer
-from tests.valkey import HOST, ValkeyServer
+from tests.campaigns.peers.fleet import ROOT, Fleet
+from tests.campaigns.peers.ways import Scene, Way
+from tests.support.tls import Authority, TlsServer
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import Service
 
 LEASES = 3  # how many lives of a lease the requests last
 

@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.sidecar import Sidecar
-from sidecar.cli.scaffold import accounts
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.deployment.local_fleet.sidecar import Sidecar
+from sidecar.deployment.scaffold import accounts
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -7,11 +7,11 @@ import asyncio
 
 import pytest
 
-from tests.integration.harness import Service
-from tests.peers import ways
-from tests.peers.fleet import Fleet
-from tests.peers.run import LEASES, Options, run
-from tests.valkey import HOST, ValkeyServer
+from tests.campaigns.peers import ways
+from tests.campaigns.peers.fleet import Fleet
+from tests.campaigns.peers.run import LEASES, Options, run
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.harness import Service
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

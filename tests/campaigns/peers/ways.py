@@ -10,9 +10,9 @@ import ssl
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
-from tests.peers.front import HOST, Front
-from tests.tls import Authority, TlsServer
-from tests.valkey import ValkeyServer
+from tests.campaigns.peers.front import HOST, Front
+from tests.support.tls import Authority, TlsServer
+from tests.support.valkey import ValkeyServer
 
 NAME = "peer3.test"
 ELSEWHERE = "127.0.0.3"  # all of 127.0.0.0/8 is this machine

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 import grpc
 from wsproto import ConnectionType, WSConnection, events
 
-from sidecar.cli.local_fleet.processes import HOST
-from tests.proxies.service import GRPC_SERVICE, WAIT_S
+from sidecar.deployment.local_fleet.processes import HOST
+from tests.campaigns.proxies.service import GRPC_SERVICE, WAIT_S
 
 CHAT = "/v1/chat/completions"
 GATE_TIMEOUT_S = 0.5

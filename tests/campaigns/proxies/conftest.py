@@ -1,6 +1,6 @@
 import pytest
 
-from tests.proxies import setting as settings
+from tests.campaigns.proxies import setting as settings
 
 
 @pytest.fixture(scope="module")

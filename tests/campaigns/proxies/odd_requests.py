@@ -3,7 +3,7 @@
 The policy of the tests denies /v1/admin, the header `tenant: banned`, and DELETE.
 """
 
-from tests.proxies.clients import CHAT, message
+from tests.campaigns.proxies.clients import CHAT, message
 
 ADMIN = "/v1/admin"
 MIB = 1024 * 1024

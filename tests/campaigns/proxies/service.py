@@ -11,7 +11,7 @@ import grpc
 from wsproto import Connection, ConnectionType, events
 from wsproto.utilities import generate_accept_token
 
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.processes import HOST
 
 WAIT_S = 30
 GRPC_SERVICE = "inference.Model"

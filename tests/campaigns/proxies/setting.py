@@ -9,13 +9,13 @@ import urllib.request
 
 import yaml
 
-from sidecar.cli.local_fleet import fleet as local_fleet
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.processes import HOST, Process, free_ports, listens
-from tests import programs
-from tests.paths import ROOT
-from tests.proxies import clients
-from tests.proxies.service import GRPC_SERVICE, Service
+from sidecar.deployment.local_fleet import fleet as local_fleet
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.processes import HOST, Process, free_ports, listens
+from tests.campaigns.proxies import clients
+from tests.campaigns.proxies.service import GRPC_SERVICE, Service
+from tests.support import programs
+from tests.support.paths import ROOT
 
 EXAMPLES = ROOT / "deploy" / "proxies"
 FILES = {

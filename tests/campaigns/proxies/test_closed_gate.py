@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import grpc
 import pytest
 
-from tests.proxies import clients
-from tests.proxies.clients import CHAT, GrpcClient, WebSocket
-from tests.proxies.odd_requests import odd_requests
-from tests.proxies.setting import ENVOYS, FAIL_OPEN, PROXIES, WITH_BODY
+from tests.campaigns.proxies import clients
+from tests.campaigns.proxies.clients import CHAT, GrpcClient, WebSocket
+from tests.campaigns.proxies.odd_requests import odd_requests
+from tests.campaigns.proxies.setting import ENVOYS, FAIL_OPEN, PROXIES, WITH_BODY
 
 POLICY = {"model": {"from": "body", "maxBytes": "64KiB"}}
 

@@ -9,13 +9,13 @@ import grpc
 import pytest
 
 from sidecar.cli.check import manifest_files
-from sidecar.cli.check.proxies.configurations import proxies as check_proxies
-from sidecar.cli.local_fleet.processes import paused
-from tests import programs
-from tests.proxies import clients
-from tests.proxies.clients import GrpcClient
-from tests.proxies.odd_requests import odd_requests
-from tests.proxies.setting import ENVOYS, PROXIES, WITH_BODY
+from sidecar.deployment.local_fleet.processes import paused
+from sidecar.deployment.proxy_checks.configurations import proxies as check_proxies
+from tests.campaigns.proxies import clients
+from tests.campaigns.proxies.clients import GrpcClient
+from tests.campaigns.proxies.odd_requests import odd_requests
+from tests.campaigns.proxies.setting import ENVOYS, PROXIES, WITH_BODY
+from tests.support import programs
 
 POLICY = {
     "model": {"from": "body", "maxBytes": "64KiB"},

@@ -8,13 +8,13 @@ import grpc
 import httpx2
 import pytest
 
-from sidecar.cli.local_fleet.processes import HOST
-from tests import tls
-from tests.proxies import clients
-from tests.proxies.clients import CHAT, GrpcClient, WebSocket
-from tests.proxies.odd_requests import ADMIN, FORGED, MIB, odd_requests
-from tests.proxies.service import WAIT_S
-from tests.proxies.setting import ENVOYS, PROXIES
+from sidecar.deployment.local_fleet.processes import HOST
+from tests.campaigns.proxies import clients
+from tests.campaigns.proxies.clients import CHAT, GrpcClient, WebSocket
+from tests.campaigns.proxies.odd_requests import ADMIN, FORGED, MIB, odd_requests
+from tests.campaigns.proxies.service import WAIT_S
+from tests.campaigns.proxies.setting import ENVOYS, PROXIES
+from tests.support import tls
 
 each_proxy = pytest.mark.parametrize("kind", PROXIES)
 each_envoy = pytest.mark.parametrize("kind", ENVOYS)

@@ -3,9 +3,9 @@
 import json
 from contextlib import closing, contextmanager
 
-from sidecar.cli.local_fleet import configuration
-from tests.drills.harness.drill import Drill
-from tests.drills.harness.runner import start_forks
+from sidecar.deployment.local_fleet import configuration
+from tests.system.drills.harness.drill import Drill
+from tests.system.drills.harness.runner import start_forks
 
 
 @contextmanager

@@ -3,13 +3,13 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
-from sidecar import clock, signer
 from sidecar.authority.signing import epoch_plan, object_signer, peer_objects
 from sidecar.cli.epoch.newest import find_newest
 from sidecar.cli.options.peer_options import PeerOptions
-from tests.drills.harness.members import until
-from tests.entries import policy_bytes
-from tests.services.domain import policy_names, read_json, running_fleet, write_policy
+from sidecar.runtime.host import clock, signer
+from tests.campaigns.services.domain import policy_names, read_json, running_fleet, write_policy
+from tests.support.entries import policy_bytes
+from tests.system.drills.harness.members import until
 
 COUNT = 500
 

@@ -4,9 +4,9 @@ import http.client
 import json
 from contextlib import closing
 
-from tests.drills.harness import load
-from tests.drills.harness.members import until
-from tests.services.domain import policy_names, running_fleet, write_policy, write_routes
+from tests.campaigns.services.domain import policy_names, running_fleet, write_policy, write_routes
+from tests.system.drills.harness import load
+from tests.system.drills.harness.members import until
 
 SERVICES = ("chat", "embed", "rerank")
 

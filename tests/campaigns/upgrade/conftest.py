@@ -6,10 +6,10 @@ from contextlib import closing
 
 import pytest
 
-from tests.drills.harness.runner import start_forks
-from tests.upgrade.fleet import RollingFleet
-from tests.upgrade.operated_fleet import OperatedFleet
-from tests.upgrade.releases import FIRST, VERSIONS, released
+from tests.campaigns.upgrade.fleet import RollingFleet
+from tests.campaigns.upgrade.operated_fleet import OperatedFleet
+from tests.campaigns.upgrade.releases import FIRST, VERSIONS, released
+from tests.system.drills.harness.runner import start_forks
 
 
 @pytest.fixture(scope="session")

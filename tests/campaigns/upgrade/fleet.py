@@ -15,14 +15,14 @@ from collections import Counter
 
 import aiohttp
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.processes import free_ports
-from sidecar.cli.scaffold import accounts
 from sidecar.core.reason import Reason
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.processes import free_ports
+from sidecar.deployment.scaffold import accounts
 from tests.cli.peers.deployment import ADMINISTRATOR, Server, first_accounts
-from tests.integration.harness import Service
-from tests.valkey import HOST
+from tests.support.valkey import HOST
+from tests.system.integration.harness import Service
 
 AUTHORITIES = ("authority-1", "authority-2")
 SIDECARS = ("sidecar-1", "sidecar-2")

@@ -5,10 +5,10 @@ The commands name all their files, because the first release has no context.
 
 import json
 
-from tests.drills.harness import load
-from tests.drills.harness.fleet import Finished, Fleet
-from tests.drills.harness.members import until
-from tests.upgrade.releases import CURRENT
+from tests.campaigns.upgrade.releases import CURRENT
+from tests.system.drills.harness import load
+from tests.system.drills.harness.fleet import Finished, Fleet
+from tests.system.drills.harness.members import until
 
 CONFIG = ("--config", "authority.yaml")
 # The first release has no defaults for these.

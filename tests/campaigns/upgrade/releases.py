@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 FIRST = "3ee06c2"  # the first release, whose data and settings every later one reads
 SECOND = "5ccfc1f9"

@@ -6,12 +6,12 @@ import subprocess
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA, FAILURE
-from sidecar.cli.scaffold import accounts
 from sidecar.core.reason import Reason
-from tests.paths import ROOT
-from tests.upgrade.fleet import START_S, RollingFleet
-from tests.upgrade.releases import CURRENT, TIMEOUT_S
+from sidecar.deployment.scaffold import accounts
+from sidecar.terminal import BAD_DATA, FAILURE
+from tests.campaigns.upgrade.fleet import START_S, RollingFleet
+from tests.campaigns.upgrade.releases import CURRENT, TIMEOUT_S
+from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

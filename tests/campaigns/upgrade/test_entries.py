@@ -2,9 +2,9 @@
 
 import json
 
-from sidecar.cli.output.console import BAD_DATA
-from tests.drills.harness.members import until
-from tests.services.domain import running_fleet, write_policy
+from sidecar.terminal import BAD_DATA
+from tests.campaigns.services.domain import running_fleet, write_policy
+from tests.system.drills.harness.members import until
 
 
 def replace(fleet, sidecar, release):

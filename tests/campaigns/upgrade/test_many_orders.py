@@ -5,13 +5,13 @@ import urllib.request
 
 import pytest
 
-from sidecar import clock, signer
 from sidecar.authority.signing.object_signer import OrderRequest, sign_order
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.objects import halt, trust
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.runtime.host import clock, signer
+from sidecar.terminal import BAD_DATA
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

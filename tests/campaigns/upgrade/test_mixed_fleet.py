@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.drills.harness.members import until
-from tests.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES
-from tests.upgrade.releases import CURRENT
+from tests.campaigns.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES
+from tests.campaigns.upgrade.releases import CURRENT
+from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -5,13 +5,13 @@ import json
 
 import pytest
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.output.console import BAD_DATA
-from tests.drills.harness import load
-from tests.drills.harness.fleet import DOMAIN
-from tests.drills.harness.members import until
-from tests.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES, keys
-from tests.upgrade.releases import CURRENT, FIRST, VERSIONS, released
+from sidecar.deployment.local_fleet import configuration
+from sidecar.terminal import BAD_DATA
+from tests.campaigns.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES, keys
+from tests.campaigns.upgrade.releases import CURRENT, FIRST, VERSIONS, released
+from tests.system.drills.harness import load
+from tests.system.drills.harness.fleet import DOMAIN
+from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

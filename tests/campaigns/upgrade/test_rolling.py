@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.upgrade.releases import CURRENT
+from tests.campaigns.upgrade.releases import CURRENT
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

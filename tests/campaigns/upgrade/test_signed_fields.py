@@ -10,7 +10,7 @@ from msgspec import inspect
 from sidecar.core.objects import beat, epoch, halt, report, trust
 from sidecar.core.readable import FEATURES, can_read
 from sidecar.core.rules import policy, profile, routes
-from tests.upgrade import releases, signed_fields
+from tests.campaigns.upgrade import releases, signed_fields
 
 SIGNED = {
     epoch.STATEMENT_TYPE: epoch.Statement,

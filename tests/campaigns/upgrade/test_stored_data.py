@@ -9,10 +9,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.drills.harness.members import until
-from tests.services.domain import write_policy
-from tests.upgrade.operated_fleet import CONFIG
-from tests.upgrade.releases import CURRENT, FIRST
+from tests.campaigns.services.domain import write_policy
+from tests.campaigns.upgrade.operated_fleet import CONFIG
+from tests.campaigns.upgrade.releases import CURRENT, FIRST
+from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA
-from tests.drills.harness.members import until
-from tests.upgrade.operated_fleet import CONFIG, keys
-from tests.upgrade.releases import CURRENT, VERSIONS
+from sidecar.terminal import BAD_DATA
+from tests.campaigns.upgrade.operated_fleet import CONFIG, keys
+from tests.campaigns.upgrade.releases import CURRENT, VERSIONS
+from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.walkthroughs.terminal import Terminal, free_port_range, printed_commands
+from tests.campaigns.walkthroughs.terminal import Terminal, free_port_range, printed_commands
 
 
 @pytest.fixture

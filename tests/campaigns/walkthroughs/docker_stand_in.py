@@ -17,8 +17,8 @@ from pathlib import Path
 
 import yaml
 
-from sidecar.cli.local_fleet.processes import valkey_server
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet.processes import valkey_server
+from tests.support.paths import ROOT
 
 # Image -> its user, the folder that belongs to this user, and its entry point.
 IMAGES = {

@@ -4,14 +4,14 @@ import json
 import re
 import shutil
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.processes import valkey_server
-from sidecar.cli.manifests.loader import load_policy
-from sidecar.cli.scaffold import policies, specs
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
-from tests.paths import ROOT
-from tests.walkthroughs.terminal import Terminal
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.processes import valkey_server
+from sidecar.deployment.scaffold import policies, specs
+from sidecar.policy.manifests.loader import load_policy
+from sidecar.runtime.config.traffic import Address
+from tests.campaigns.walkthroughs.terminal import Terminal
+from tests.support.paths import ROOT
 
 AUDIT = "/var/lib/epochgate/audit"
 GOVERNANCE = "state/authority-1"

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 COMMAND_S = 240
 # Own ports, so that the numbers in the docs can be used; no route to any other machine.
@@ -99,7 +99,7 @@ class Terminal:
     def serve_chat(self, port):
         """Start a service that streams chat completions."""
         options = f"--port {port} --seen {self.scratch}/seen"
-        self.start(f"python -m sidecar.cli.local_fleet.upstream {options}", str(port))
+        self.start(f"python -m sidecar.deployment.local_fleet.upstream {options}", str(port))
 
     def close(self):
         os.killpg(self._bash.pid, signal.SIGKILL)

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from tests.walkthroughs.terminal import printed_commands
+from tests.campaigns.walkthroughs.terminal import printed_commands
 
 SLOW_CLOCK = """
 import time

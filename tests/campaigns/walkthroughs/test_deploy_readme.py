@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.paths import ROOT
-from tests.walkthroughs.first_minute.trial import Terminal
+from tests.campaigns.walkthroughs.first_minute.trial import Terminal
+from tests.support.paths import ROOT
 
 ISOLATED = "unshare --net --pid --fork --kill-child --mount-proc"
 START = """
 ip link set lo up
-docker() { python -m tests.walkthroughs.docker_stand_in "$@"; }
+docker() { python -m tests.campaigns.walkthroughs.docker_stand_in "$@"; }
 epochgate examples deploy policies --out .
 """
 # Prometheus scrapes both processes, has the rules, and serves the page that an alert links to.

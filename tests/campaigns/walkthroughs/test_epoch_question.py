@@ -8,8 +8,8 @@ from contextlib import suppress
 
 import pytest
 
-from sidecar.cli.output.console import FAILURE
 from sidecar.core.objects.trust import Role
+from sidecar.terminal import FAILURE
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

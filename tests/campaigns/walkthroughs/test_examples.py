@@ -13,13 +13,14 @@ import click
 import pytest
 
 from sidecar.cli.main import COMMANDS, epochgate
-from tests.paths import ROOT
-from tests.walkthroughs.example_fleet import ExampleFleet
-from tests.walkthroughs.terminal import split_commands
+from tests.campaigns.walkthroughs.example_fleet import ExampleFleet
+from tests.campaigns.walkthroughs.terminal import split_commands
+from tests.support.paths import ROOT
 
 PAGES = [ROOT / "README.md", ROOT / "policies/README.md", *sorted((ROOT / "docs").glob("*.md"))]
 FIRST_STEPS = ("README.md", "docs/getting-started.md")
-# The `console` blocks of rollouts.md run in tests/policies/test_walkthrough.py, with their output.
+# The `console` blocks of rollouts.md run in tests/system/policies/test_walkthrough.py, with their
+# output.
 RUN_ELSEWHERE = {
     "docs/admission.md": "it needs a cluster; tests/kubernetes/admission runs the same steps",
     "docs/cli.md": "it is made from the help texts",

@@ -7,8 +7,8 @@ import shutil
 import pytest
 import yaml
 
-from sidecar.cli.local_fleet.processes import valkey_server
-from tests.walkthroughs.terminal import printed_commands, split_commands
+from sidecar.deployment.local_fleet.processes import valkey_server
+from tests.campaigns.walkthroughs.terminal import printed_commands, split_commands
 
 PERMIT = "x-epochgate-decision: permit"
 

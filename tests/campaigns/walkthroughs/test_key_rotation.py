@@ -11,13 +11,13 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from sidecar import clock, signer
 from sidecar.authority.signing import trust_draft, trust_edits
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests.paths import ROOT
-from tests.walkthroughs.terminal import free_port_range, split_commands
+from sidecar.runtime.host import clock, signer
+from tests.campaigns.walkthroughs.terminal import free_port_range, split_commands
+from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs" / "keys.md").read_text()
 CLIENTS = 2

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.cli.local_fleet.fleet import running
-from tests.paths import ROOT
+from sidecar.deployment.demo.fleet import DemoFleet
+from sidecar.deployment.local_fleet.fleet import running
+from tests.support.paths import ROOT
 
 IMPORT_ALL = """
 import importlib, pkgutil, time, sidecar

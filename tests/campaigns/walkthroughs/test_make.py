@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 # Stands in for Python: its pip works until it gets a line, and then fails.
 SLOW_PYTHON = """#!/bin/bash

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.walkthroughs import terminal as terminals
-from tests.walkthroughs.test_examples import SLOW, TEXTS
+from tests.campaigns.walkthroughs import terminal as terminals
+from tests.campaigns.walkthroughs.test_examples import SLOW, TEXTS
 
 COMMANDS = {
     command.partition("#")[0].strip()

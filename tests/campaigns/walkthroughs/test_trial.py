@@ -5,8 +5,8 @@ import shutil
 
 import pytest
 
-from tests.paths import ROOT
-from tests.walkthroughs.terminal import printed_commands
+from tests.campaigns.walkthroughs.terminal import printed_commands
+from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs" / "trial.md").read_text()
 FRONT = "http://127.0.0.1:8080"

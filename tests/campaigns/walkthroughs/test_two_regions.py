@@ -6,9 +6,9 @@ import urllib.request
 
 import pytest
 
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import EPOCH_KEYS, Fleet, running
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import EPOCH_KEYS, Fleet, running
 
 pytestmark = pytest.mark.redis
 

@@ -6,9 +6,9 @@ import shutil
 
 import pytest
 
-from tests.cli.scaffold.scripted_service import cards, scripted_service
-from tests.paths import ROOT
-from tests.walkthroughs.terminal import free_port_range
+from tests.campaigns.walkthroughs.terminal import free_port_range
+from tests.deployment.scaffold.scripted_service import cards, scripted_service
+from tests.support.paths import ROOT
 
 STARTED = "The gate is .*\n"
 MODELS = "curl -si http://127.0.0.1:17001/v1/models"

@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.paths import ROOT
-from tests.walkthroughs.first_minute.trial import Terminal, try_gate
+from tests.campaigns.walkthroughs.first_minute.trial import Terminal, try_gate
+from tests.support.paths import ROOT
 
 LEFT_OUT = re.compile(r"epochgate|cel_expr|\.pth$")
 SECRETS = ("deploy/compose/files/writer", "policies/.epochgate/up.json", "deploy/root-1.key")
@@ -68,7 +68,7 @@ def test_the_first_minute_works_in_an_empty_folder(environment, tmp_path, system
     command = [
         sys.executable,
         "-m",
-        "sidecar.cli.local_fleet.upstream",
+        "sidecar.deployment.local_fleet.upstream",
         "--seen",
         tmp_path / "seen",
     ]

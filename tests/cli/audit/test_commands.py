@@ -15,10 +15,10 @@ from sidecar.cli.audit.commands import audit
 from sidecar.core.decision.gate import Gate
 from sidecar.core.log.note import NoteKey
 from sidecar.core.request.head import RequestHead
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
 from tests.audit import journals
 from tests.audit.journals import DENIAL, KEY, make_journal
+from tests.support import builders
 
 
 @pytest.fixture

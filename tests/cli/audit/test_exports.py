@@ -13,7 +13,7 @@ from sidecar.audit.format import checkpoints, log_folders
 from sidecar.audit.read import journal_set, prover, verifier
 from sidecar.cli import main
 from sidecar.cli.audit.commands import audit
-from sidecar.cli.output.console import BAD_DATA
+from sidecar.terminal import BAD_DATA
 from tests.audit.journals import BOOT, KEY, make_journal, make_pruned, write_checkpoint
 from tests.console.records import LogWriter
 

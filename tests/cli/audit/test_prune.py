@@ -8,9 +8,9 @@ from sidecar.audit.write import prune
 from sidecar.cli.main import main
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Gate
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import DENIAL, HEAD, KEY
+from tests.support import builders
 
 CONFIG = """
 apiVersion: epochgate.io/v1alpha1

@@ -15,9 +15,9 @@ from sidecar.core.decision.gate import Denial, Gate
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
 from sidecar.core.rules import audit_policy, policy
-from tests import builders
 from tests.audit import journals
 from tests.audit.journals import BOOT, KEY, make_journal, make_pruned
+from tests.support import builders
 
 
 @pytest.fixture

@@ -12,9 +12,9 @@ from sidecar.cli.audit.search import TYPES
 from sidecar.cli.options import period_options, subject_options
 from sidecar.core.log.record import MODEL_ANNOTATION, TEST_ANNOTATION
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.audit.subjects import logs
 from tests.audit.subjects.logs import KEY, OTHER_KEY, request
+from tests.support import builders
 
 
 @pytest.fixture(autouse=True)

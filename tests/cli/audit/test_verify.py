@@ -7,9 +7,9 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.audit.verify import verify
-from tests import builders
 from tests.audit_report.builders import Log
 from tests.audit_report.logs.fleet import MINUTE, Fleet
+from tests.support import builders
 
 
 @pytest.fixture

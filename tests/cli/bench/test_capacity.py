@@ -12,7 +12,7 @@ from sidecar.audit.read.request_rate import Minute
 from sidecar.cli.bench import capacity, load, session
 from sidecar.cli.bench.client import Client, Side
 from sidecar.cli.bench.workload import Workload
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 ANSWER_S = 0.03
 

@@ -14,7 +14,7 @@ from sidecar.cli.bench import discovery, load, session
 from sidecar.cli.bench.client import DECISION, REASON, Client, Side
 from sidecar.cli.bench.workload import Workload
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 from tests.cli.bench.test_tokens import LAST, TEXT
 
 

@@ -8,7 +8,7 @@ import copy
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from sidecar.injector import injection
+from sidecar.kubernetes.injector import injection
 
 GATE, AGENT, INTERCEPT = "epochgate", "epochgate-agent", "epochgate-intercept"
 GATED = {"epochgate.io/gate": "required"}

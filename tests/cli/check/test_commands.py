@@ -1,6 +1,6 @@
 """Each check notices its fault in what was read from a real fleet.
 
-tests/walkthroughs/test_check.py breaks the processes themselves.
+tests/campaigns/walkthroughs/test_check.py breaks the processes themselves.
 """
 
 import copy
@@ -12,13 +12,13 @@ import pytest
 
 from sidecar.cli.check import commands, service_checks
 from sidecar.cli.check.deployment import look_at
-from sidecar.cli.check.finding import list_names
 from sidecar.cli.check.observation import Sender
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.config.traffic import Address
-from tests.builders import DAY_MS
+from sidecar.deployment.finding import list_names
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.runtime.config.traffic import Address
+from tests.support.builders import DAY_MS
 
 
 @pytest.fixture(scope="module")

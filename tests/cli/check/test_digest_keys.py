@@ -6,8 +6,8 @@ import pytest
 
 from sidecar.cli.check import digest_keys
 from sidecar.core.decision.report_counters import encode_digest_key
-from tests import builders
 from tests.audit.subjects import logs
+from tests.support import builders
 
 SHARED, SECOND = (encode_digest_key(digit * 16, is_own=False) for digit in "ab")
 OWN = encode_digest_key("c" * 16, is_own=True)

@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from sidecar.cli.check import file_checks
-from sidecar.config.sections import Audit
-from sidecar.processes.parts import audit_log
+from sidecar.gate.recording import audit_log
+from sidecar.runtime.config.sections import Audit
 from tests.audit import journals
 
 

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from sidecar.cli.check import peer_checks
-from sidecar.sync.peer_diagnosis import describe_reply
+from sidecar.runtime.sync.peer_diagnosis import describe_reply
 
 WRONG_PASSWORD = describe_reply(b"WRONGPASS invalid username-password pair")
 

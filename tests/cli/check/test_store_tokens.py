@@ -1,8 +1,8 @@
 """`check --cluster` says which gates lack a token for the log store, or have the shared one."""
 
-from sidecar.cli.check.inventory import Document, Inventory
-from sidecar.cli.check.kubernetes import admission_checks
-from sidecar.cli.check.kubernetes.namespaces import Namespace
+from sidecar.deployment.inventory import Document, Inventory
+from sidecar.kubernetes.checks import admission_checks
+from sidecar.kubernetes.checks.namespaces import Namespace
 from tests.cli.check import pod_cases
 
 

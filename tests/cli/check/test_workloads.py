@@ -11,13 +11,13 @@ import pytest
 import yaml
 
 from sidecar.cli.check import commands
-from sidecar.cli.check.inventory import Document, Inventory
-from sidecar.cli.check.kubernetes.installation import default_template
 from sidecar.cli.main import main
-from sidecar.injector import injection
+from sidecar.deployment.inventory import Document, Inventory
+from sidecar.kubernetes.checks.installation import default_template
+from sidecar.kubernetes.injector import injection
 from tests.cli.check import pod_cases
 from tests.cli.check.pod_cases import CASES, GATED, NAMESPACES, container, put, secure, spec
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 TEMPLATE = default_template(image="epochgate:1", config="config", trust="trust")
 EXAMPLES = ROOT / "deploy" / "kubernetes"

@@ -11,7 +11,7 @@ from sidecar.cli.context import defaults, folder
 from sidecar.cli.context.values import Values
 from sidecar.cli.main import epochgate
 from sidecar.cli.output import next_command
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 
 
 def run(*words):

@@ -6,18 +6,18 @@ from pathlib import Path
 import pytest
 from click.testing import Result
 
-from sidecar import clock
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.cli.manifests import unmatchable_rules
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE, VERIFICATION_FAILED
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
+from sidecar.policy.manifests import unmatchable_rules
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, USAGE, VERIFICATION_FAILED
 from tests.cli.fleet import Fleet, make_fleet
-from tests.paths import ROOT
-from tests.valkey import ValkeyServer
+from tests.support import builders, rotation
+from tests.support.paths import ROOT
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -4,14 +4,14 @@ from contextlib import contextmanager
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.instant import Now
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
-from tests import rotation
-from tests.builders import DAY_MS
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import NEW, Operator
+from tests.support import rotation
+from tests.support.builders import DAY_MS
 
 pytestmark = pytest.mark.redis
 

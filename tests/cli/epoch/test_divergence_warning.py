@@ -5,15 +5,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority.signing import object_signer
 from sidecar.cli.check import fleet_checks
 from sidecar.cli.fleet_status.enforcement import read_epoch_warnings
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
 from tests.cli.operator_session import Operator
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

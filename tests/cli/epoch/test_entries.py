@@ -4,15 +4,15 @@ import json
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA, DIFFERENT
 from sidecar.core import canonical, readable
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, DIFFERENT
 from tests.cli.fleet import make_fleet
-from tests.entries import policy_bytes
-from tests.integration.conftest import peers, shared_valkeys
+from tests.support import builders
+from tests.support.entries import policy_bytes
+from tests.system.integration.conftest import peers, shared_valkeys
 
 __all__ = ["peers", "shared_valkeys"]
 

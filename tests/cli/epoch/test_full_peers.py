@@ -6,9 +6,9 @@ import pytest
 
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.authority.growth.test_peer_usage import fill_memory
 from tests.cli.fleet import make_fleet
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

@@ -4,14 +4,14 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA, USAGE
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.terminal import BAD_DATA, USAGE
 from tests.cli.fleet import Fleet, make_fleet
-from tests.observed import OBSERVING
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.observed import OBSERVING
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

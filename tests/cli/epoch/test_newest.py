@@ -6,8 +6,8 @@ import pytest
 
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
 from tests.cli.operator_session import NEW, Operator
+from tests.support import builders, rotation
 
 pytestmark = pytest.mark.redis
 

@@ -8,8 +8,8 @@ from click.testing import CliRunner
 
 from sidecar.cli.main import epochgate
 from sidecar.core import canonical
-from tests import builders
-from tests.observed import OBSERVING, make_domain
+from tests.support import builders
+from tests.support.observed import OBSERVING, make_domain
 
 DIGEST = canonical.digest(OBSERVING)
 

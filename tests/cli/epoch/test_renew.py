@@ -4,9 +4,9 @@ import time
 
 import pytest
 
-from sidecar import clock
-from tests.builders import DAY_MS
+from sidecar.runtime.host import clock
 from tests.cli.operator_session import Operator
+from tests.support.builders import DAY_MS
 
 pytestmark = pytest.mark.redis
 

@@ -17,9 +17,9 @@ from sidecar.core.decision.problem import Problem
 from sidecar.core.log import record
 from sidecar.core.reason import Reason
 from sidecar.explain.retries import RETRY_NOTES
-from sidecar.telemetry import state
+from sidecar.runtime.telemetry import state
 from tests.audit import journals
-from tests.builders import now
+from tests.support.builders import now
 
 LIVE = journals.make_snapshot()
 EXPIRED = replace(LIVE, cause=Reason.EPOCH_EXPIRED)

@@ -8,10 +8,10 @@ from typing import Any
 
 from redis import Redis
 
-from sidecar import clock
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.valkey import HOST, ValkeyServer
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
 
 EVERY_S = 0.03
 PATIENT = {"silent-after-ms": 3_000}  # the thread may be late on a busy machine

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from sidecar.cli.fleet_status import clock_check, peer_queries
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync.redis_client import Peer
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

@@ -4,18 +4,18 @@ from contextlib import closing
 
 import pytest
 
-from sidecar import clock
+from sidecar import terminal
 from sidecar.authority import fleet
 from sidecar.cli.check import observation
 from sidecar.cli.fleet_status import command_reader, live_fleet, watch_display
 from sidecar.cli.fleet_status.command_reader import CommandReader
-from sidecar.cli.output import console
 from sidecar.console.health import overview
 from sidecar.console.health.monitor import Observation
 from sidecar.core.issuer.reading import fleet_reader, nonce_reads
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
 from tests.cli.fleet_status.test_nonce_entries import Pod
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 
@@ -53,7 +53,7 @@ async def test_check_reads_twice_although_the_first_read_took_all_its_time(pod, 
 
 async def test_a_long_read_is_shown_and_explains_a_timeout(pod, peers, monkeypatch):
     reader, shown = CommandReader(peers, "test"), []
-    monkeypatch.setattr(console, "show_progress", shown.append)
+    monkeypatch.setattr(terminal, "show_progress", shown.append)
     monkeypatch.setattr(command_reader, "SHOWN_MIN", 1)
     assert reader.timeout_advice == ""
     monkeypatch.setattr(command_reader, "SLOW_MS", 0)

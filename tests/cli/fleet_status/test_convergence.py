@@ -12,20 +12,20 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
+from sidecar.authority.fleet_view.instances import judge
 from sidecar.cli.fleet_status import convergence
 from sidecar.cli.fleet_status.watch_display import FleetView
-from sidecar.cli.output.console import TIMED_OUT
 from sidecar.core import canonical
 from sidecar.core.issuer.fleet import Fleet as Known
 from sidecar.core.objects.epoch import Epoch, Scope
 from sidecar.core.objects.trust import Mark, Role
-from sidecar.fleet_view.instances import judge
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.terminal import TIMED_OUT
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import Reporting, reporting
 from tests.core.issuer.fleet_updates import update
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 POLICY, ROUTES = canonical.digest(builders.POLICY), canonical.digest(builders.ROUTES)

@@ -7,7 +7,7 @@ import pytest
 from sidecar.cli.fleet_status import denials
 from sidecar.cli.fleet_status.denials import Baseline, Comparison, DenialCount, Result
 from sidecar.core.decision.report_counters import Traffic
-from tests import builders
+from tests.support import builders
 
 
 def compare(before: Traffic, after: Traffic, per_second: float = 10, **changes: Any) -> Comparison:

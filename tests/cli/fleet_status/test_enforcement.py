@@ -4,12 +4,12 @@ import pytest
 
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Mark
-from tests import builders
 from tests.cli.fleet import Fleet
 from tests.cli.fleet_status import test_overview
 from tests.cli.fleet_status.reporting import reporting
-from tests.entries import entry, publish
-from tests.observed import OBSERVING, rolled_out
+from tests.support import builders
+from tests.support.entries import entry, publish
+from tests.support.observed import OBSERVING, rolled_out
 
 pytestmark = pytest.mark.redis
 

@@ -4,15 +4,15 @@ from typing import Any
 
 import pytest
 
+from sidecar.authority.fleet_view.instances import Instance, judge
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.core.issuer import fleet
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.peers import redis_keys
-from sidecar.fleet_view.instances import Instance, judge
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.builders import NOW, now
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
+from tests.support.builders import NOW, now
+from tests.support.valkey import ValkeyServer
 
 
 def instance(

@@ -4,7 +4,6 @@ from contextlib import closing
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority import fleet
 from sidecar.cli.check import observation
 from sidecar.cli.fleet_status import reports
@@ -14,10 +13,11 @@ from sidecar.console.health.reading import Reading, read_reports
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.randomness import fresh_bytes
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.randomness import fresh_bytes
+from sidecar.runtime.sync.redis_client import Peer
 from tests.console.health import reads
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

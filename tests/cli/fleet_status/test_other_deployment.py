@@ -2,10 +2,10 @@
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.objects.trust import Role
-from tests import builders
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import Operator
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

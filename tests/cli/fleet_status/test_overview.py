@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 import yaml
 
-from sidecar.cli.output.console import UNAVAILABLE, USAGE
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
+from sidecar.terminal import UNAVAILABLE, USAGE
 from tests.cli.fleet import Fleet, make_fleet
 from tests.cli.fleet_status.reporting import reporting
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -6,12 +6,9 @@ from contextlib import closing
 import pytest
 from redis import Redis
 
-from sidecar import clock
 from sidecar.authority.fleet import FleetReader
 from sidecar.authority.instances import all_checkpoints
 from sidecar.cli.options import remembered_options
-from sidecar.cli.output.console import TIMED_OUT, UNAVAILABLE, CliError
-from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
 from sidecar.core.issuer import fleet as core_fleet
 from sidecar.core.issuer.reading import fleet_reader, pod_search
@@ -19,10 +16,13 @@ from sidecar.core.objects import report
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.sync.redis_client import Peer
-from tests import builders
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import TIMED_OUT, UNAVAILABLE, CliError
 from tests.cli.fleet_status import test_overview
-from tests.valkey import HOST
+from tests.support import builders
+from tests.support.valkey import HOST
 
 pytestmark = pytest.mark.redis
 

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
 from tests.cli.operator_session import Operator
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

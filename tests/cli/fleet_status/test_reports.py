@@ -4,9 +4,9 @@ import pytest
 
 from sidecar.cli.fleet_status import reports
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 
 @pytest.mark.redis

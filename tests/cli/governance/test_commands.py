@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar import clock
+from sidecar.authority.governance.governance_log import TILES, GovernanceLog
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import TrustPlan
 from sidecar.cli.governance import verification
@@ -21,9 +21,9 @@ from sidecar.cli.governance.commands import governance
 from sidecar.core.issuer.events import Entry
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Limits, Quorum, Role
-from sidecar.processes.parts.governance_log import TILES, GovernanceLog
-from sidecar.telemetry import logs
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import logs
+from tests.support import builders
 
 COUNT = 300  # more than one bundle
 

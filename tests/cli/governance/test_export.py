@@ -9,8 +9,8 @@ from sidecar.cli.governance.commands import governance
 from sidecar.core import canonical
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.audit_report.builders import Authority, Pod
+from tests.support import builders
 
 
 @pytest.fixture

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from sidecar.cli.governance import log_source
-from sidecar.cli.output.console import CliError
 from sidecar.core.log import note, tiles
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.terminal import CliError
 
 
 def test_a_file_of_the_folder_is_read(tmp_path: Path) -> None:

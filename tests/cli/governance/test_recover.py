@@ -18,10 +18,10 @@ from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.integration.harness import LIMIT_S, Hand
-from tests.processes.test_authority import Authority
-from tests.valkey import HOST
+from tests.authority.test_run import Authority
+from tests.support import builders
+from tests.support.valkey import HOST
+from tests.system.integration.harness import LIMIT_S, Hand
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

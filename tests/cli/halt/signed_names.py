@@ -3,7 +3,7 @@
 import json
 
 from sidecar.core import canonical
-from tests import builders
+from tests.support import builders
 
 READS_MODEL = {"model": {"max_bytes": 4096, "sources": [{"body": "model"}]}, "tools": "none"}
 READS_TOOLS = {"model": "none", "tools": {"max_bytes": 4096}}

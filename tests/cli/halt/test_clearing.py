@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from sidecar.cli.output.console import UNAVAILABLE, USAGE
 from sidecar.core.objects.trust import Role
+from sidecar.terminal import UNAVAILABLE, USAGE
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

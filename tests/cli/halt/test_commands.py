@@ -4,16 +4,16 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE
 from sidecar.core.objects import halt
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, USAGE
 from tests.cli.fleet import Fleet, make_fleet
-from tests.config.builders import AUTHORITY, write
-from tests.valkey import ValkeyServer
+from tests.runtime.config.builders import AUTHORITY, write
+from tests.support import builders, rotation
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

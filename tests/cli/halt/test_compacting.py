@@ -4,12 +4,12 @@ import pytest
 
 from sidecar import __version__
 from sidecar.cli.halt import compacting
-from sidecar.cli.output.console import BAD_DATA, INCOMPLETE, UNAVAILABLE, USAGE
 from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.terminal import BAD_DATA, INCOMPLETE, UNAVAILABLE, USAGE
 from tests.cli.fleet import make_fleet
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

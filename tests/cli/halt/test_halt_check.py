@@ -8,14 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA, TIMED_OUT, UNAVAILABLE
 from sidecar.core.objects import halt
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, TIMED_OUT, UNAVAILABLE
 from tests.cli.fleet import Fleet, make_fleet
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

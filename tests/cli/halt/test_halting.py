@@ -5,13 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.instant import Now
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests.builders import DAY_MS
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import NEW, Operator
+from tests.support.builders import DAY_MS
 
 pytestmark = pytest.mark.redis
 

@@ -2,10 +2,10 @@
 
 import pytest
 
+from sidecar import terminal
 from sidecar.authority.signing import object_signer
 from sidecar.cli.halt import invocation_findings
 from sidecar.cli.halt.invocation_findings import ServiceFiles
-from sidecar.cli.output import console
 from sidecar.core import canonical
 from sidecar.core.objects.halt import Scope
 from sidecar.core.rules.policy_body import PolicyBody
@@ -76,7 +76,7 @@ def test_services_share_equal_lines_and_one_list_with_the_model_is_enough():
 @pytest.mark.redis
 def test_the_note_comes_before_the_signature_and_cannot_prevent_it(valkeys, tmp_path, monkeypatch):
     operator, steps = Operator(tmp_path, valkeys), []
-    print_text, sign_order = console.print_text, object_signer.sign_order
+    print_text, sign_order = terminal.print_text, object_signer.sign_order
 
     def fail_once(*lines, **options):
         steps.append(lines)
@@ -88,7 +88,7 @@ def test_the_note_comes_before_the_signature_and_cannot_prevent_it(valkeys, tmp_
         steps.append("signed")
         return sign_order(*arguments)
 
-    monkeypatch.setattr(console, "print_text", fail_once)
+    monkeypatch.setattr(terminal, "print_text", fail_once)
     monkeypatch.setattr(object_signer, "sign_order", sign)
     assert operator.halt("model:big").exit_code == 0
     assert "aliases" in steps[0][0]

@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import Operator
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

@@ -7,15 +7,15 @@ from click.testing import CliRunner
 
 from sidecar.audit.format import segments
 from sidecar.cli.halt.listing import halts
-from sidecar.cli.output.console import VERIFICATION_FAILED
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.terminal import VERIFICATION_FAILED
 from tests.audit_report.builders import Authority, Pod
 from tests.cli.halt.signed_names import READS_TOOLS, files
 from tests.cli.operator_session import Operator
-from tests.rotation import with_holders
+from tests.support import builders
+from tests.support.rotation import with_holders
 
 ADA = f"Ada ({builders.signer(Role.HALT, 1).key_id[:16]})"
 

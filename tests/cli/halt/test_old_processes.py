@@ -5,8 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from sidecar import __version__
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.peers import redis_keys
+from sidecar.terminal import BAD_DATA
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

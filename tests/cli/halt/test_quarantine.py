@@ -5,9 +5,9 @@ import json
 import pytest
 
 from sidecar.cli.halt import quarantine
-from sidecar.cli.output.console import BAD_DATA, FAILURE, UNAVAILABLE, USAGE
 from sidecar.core.objects import halt
 from sidecar.core.peers import redis_keys
+from sidecar.terminal import BAD_DATA, FAILURE, UNAVAILABLE, USAGE
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.authority.signing.object_signer import ScopeKind
 from sidecar.cli.halt import scope
-from sidecar.cli.output.console import USAGE, CliError
+from sidecar.terminal import USAGE, CliError
 
 INSTANCE = "chat-0123456789abcdef"
 

@@ -11,7 +11,7 @@ from sidecar.cli.main import epochgate
 @pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes"])
 def test_the_sidecar_has_a_budget_and_a_retention(tmp_path, monkeypatch, platform):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    monkeypatch.setattr("sidecar.deployment.local_fleet.processes.bind_error", lambda _: None)
     assert CliRunner().invoke(epochgate, f"init . --for {platform}").exit_code == 0
     audit = yaml.safe_load((tmp_path / "sidecar.yaml").read_text())["spec"]["audit"]
     assert audit["diskBudget"] == "8GiB"
@@ -28,7 +28,7 @@ def test_a_full_log_keeps_its_records_unless_the_user_chooses_pruning(
     tmp_path, monkeypatch, platform, option, says
 ):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    monkeypatch.setattr("sidecar.deployment.local_fleet.processes.bind_error", lambda _: None)
     result = CliRunner().invoke(epochgate, f"init . --for {platform} {option}")
     assert f"a full audit log {says}" in result.stdout
     written = "".join(path.read_text() for path in tmp_path.glob("*.yaml"))
@@ -42,7 +42,7 @@ def test_a_full_log_keeps_its_records_unless_the_user_chooses_pruning(
 )  # fmt: skip
 def test_the_sidecars_get_one_digest_key(tmp_path, monkeypatch, platform, file):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    monkeypatch.setattr("sidecar.deployment.local_fleet.processes.bind_error", lambda _: None)
     assert CliRunner().invoke(epochgate, f"init . --for {platform}").exit_code == 0
     assert "passwords/digest-key" in (tmp_path / file).read_text()
     key = bytes.fromhex((tmp_path / "passwords/digest-key").read_text())

@@ -7,21 +7,22 @@ import pytest
 import yaml
 from click.testing import CliRunner
 
-from sidecar.cli import bundled_files
 from sidecar.cli.cluster.release import Release
 from sidecar.cli.main import epochgate
+from sidecar.cli.options import option_values
 from sidecar.cli.output import questions
-from sidecar.cli.scaffold import accounts, keys, option_values
-from sidecar.cli.scaffold.policies import READY_MADE
-from sidecar.config import read
 from sidecar.core.objects.trust import Role
-from tests.valkey import free_port
+from sidecar.deployment.scaffold import accounts, keys
+from sidecar.deployment.scaffold.policies import READY_MADE
+from sidecar.runtime.config import read
+from sidecar.runtime.host import bundled_files
+from tests.support.valkey import free_port
 
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("sidecar.cli.local_fleet.processes.bind_error", lambda _: None)
+    monkeypatch.setattr("sidecar.deployment.local_fleet.processes.bind_error", lambda _: None)
     return lambda line, **more: CliRunner().invoke(epochgate, line, **more)
 
 
@@ -49,7 +50,9 @@ def test_the_console_reads_as_viewer_and_finds_the_log_of_the_sidecar(run, tmp_p
     run("init . --listen 18001")
     sidecar = read.read_sidecar(tmp_path / "sidecar.yaml", {}).config
     console = read.read_console(tmp_path / "console.yaml", {}).config
-    assert [peer.port for peer in console.peers] == [peer.port for peer in sidecar.sync.peers]
+    assert [peer.port for peer in console.peers] == [
+        peer.port for peer in sidecar.runtime.sync.peers
+    ]
     assert {peer.password_file.name for peer in console.peers} == {"viewer"}
     assert console.logs == (sidecar.audit.dir,)
     assert console.authorities == ("http://127.0.0.1:18013", "http://127.0.0.1:18015")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.cli.init.test_commands import run  # noqa: F401, a fixture
-from tests.cli.scaffold.scripted_service import cards, scripted_service
+from tests.deployment.scaffold.scripted_service import cards, scripted_service
 
 # ruff: noqa: F811, the tests take this fixture
 
@@ -24,5 +24,5 @@ def test_the_model_is_named_or_the_user_is_told_to_name_it(run, tmp_path, option
 
 
 def test_the_usual_port_is_not_asked(run, monkeypatch):
-    monkeypatch.setattr("sidecar.cli.scaffold.probe.send", None)
+    monkeypatch.setattr("sidecar.deployment.scaffold.probe.send", None)
     assert "Models: not listed" in run("init . --policy ollama").stdout

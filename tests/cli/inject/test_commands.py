@@ -10,9 +10,9 @@ import yaml
 
 from sidecar.cli.inject import documents, namespaces, template_source
 from sidecar.cli.main import main
-from sidecar.injector import workloads
-from tests.injector.samples import OURS, config_map, init_names, pod, template_text
-from tests.saved_forms import each_text_form
+from sidecar.kubernetes.injector import workloads
+from tests.kubernetes.injector.samples import OURS, config_map, init_names, pod, template_text
+from tests.support.saved_forms import each_text_form
 
 POD = {"metadata": pod()["metadata"], "spec": pod()["spec"]}
 SERVICE = "---\n# The clients' address\napiVersion: v1\nkind:   Service  # as it is written\n"

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from sidecar.cli.main import main
-from tests.config.builders import SIDECAR, write
+from tests.runtime.config.builders import SIDECAR, write
 
 TEXT = SIDECAR.replace('"127.0.0.1:17001"', '"[::]:17001", transparent: true')
 PORTS = "  intercept: {ports: [8000], loopback: standard}\n"

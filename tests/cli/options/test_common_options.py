@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from sidecar.cli.options.common_options import DURATION, output_option, text_output_option
 from sidecar.cli.options.peer_options import load_keys, show_acks
 from sidecar.core.objects.trust import Role
-from tests import builders
+from tests.support import builders
 
 
 @pytest.mark.parametrize(

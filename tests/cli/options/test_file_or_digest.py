@@ -10,10 +10,10 @@ from sidecar.cli.options import file_or_digest
 from sidecar.cli.options.file_or_digest import ARTEFACT, POLICY, ROUTES
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from sidecar.sync.peer_failures import CeremonyError
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync.peer_failures import CeremonyError
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 DIGEST = canonical.digest(builders.POLICY)

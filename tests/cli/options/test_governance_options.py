@@ -3,8 +3,8 @@
 import pytest
 
 from sidecar.cli.options.governance_options import GovernanceOptions
-from sidecar.cli.output.console import CliError
-from tests import builders
+from sidecar.terminal import CliError
+from tests.support import builders
 
 
 def test_incomplete_options_and_a_folder_without_records_are_errors(tmp_path):

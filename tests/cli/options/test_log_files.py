@@ -5,7 +5,7 @@ import gzip
 import pytest
 
 from sidecar.cli.options.log_files import open_text
-from sidecar.cli.output.console import CliError
+from sidecar.terminal import CliError
 
 
 @pytest.mark.parametrize(

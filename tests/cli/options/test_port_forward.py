@@ -10,7 +10,7 @@ from sidecar.cli.context import folder
 from sidecar.cli.options import port_forward
 from sidecar.core.objects.trust import Role
 from tests.cli.fleet import make_fleet
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
 
 # The file that is named after the Service says what kubectl does for it.
 KUBECTL = """#!/bin/sh

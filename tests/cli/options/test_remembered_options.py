@@ -6,11 +6,11 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.audit.verify import verify
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.scaffold import specs
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.scaffold import specs
 from tests.audit_report.logs.fleet import Fleet
-from tests.builders import DOMAIN
+from tests.support.builders import DOMAIN
 
 
 @pytest.mark.redis

@@ -14,8 +14,8 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.cosignature import Cosignature, WitnessKey
 from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.audit.journals import KEY, SIGNER, make_journal, write_checkpoint
+from tests.support import builders
 
 ONE, TWO = (
     WitnessKey(f"w/{number}", builders.signer(Role.WITNESS, number).public) for number in (1, 2)

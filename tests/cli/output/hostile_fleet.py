@@ -10,20 +10,20 @@ from pathlib import Path
 
 import yaml
 
+from sidecar.authority.governance.governance_log import TILES, GovernanceLog
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.issuer.events import Entry
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.processes.parts.governance_log import TILES, GovernanceLog
-from sidecar.sync.marks_file import FILE as MARKS
-from sidecar.telemetry import logs
-from sidecar.telemetry.state import describe
-from tests import builders
+from sidecar.gate.lease.marks_file import FILE as MARKS
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.state import describe
 from tests.audit import journals
 from tests.cli.fleet import Fleet, make_fleet
-from tests.config.builders import SIDECAR
-from tests.telemetry.test_metrics import running
-from tests.valkey import ValkeyServer
+from tests.runtime.config.builders import SIDECAR
+from tests.runtime.telemetry.test_metrics import running
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 FORGED = "forged"  # no line of output may begin with it
 TEXT = f"\x1b[2J\x9b1m\u202e\n{FORGED}\t\r{FORGED}"

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.audit.write.disk_usage import NEVER_S
 from sidecar.cli.output import audit_space
-from sidecar.processes.parts.audit_log import add_states
+from sidecar.gate.recording.audit_log import add_states
 
 FIGURES = {
     "budget_left_s": 9 * 86_400, "growth_bytes_per_s": 11_000, "prunes_at_budget": 0,

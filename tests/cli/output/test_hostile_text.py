@@ -12,8 +12,8 @@ import pytest
 
 from sidecar.cli.main import epochgate, main
 from tests.cli.output.hostile_fleet import FORGED, TEXT, HostileFleet, HostileServer
-from tests.paths import ROOT
-from tests.valkey import ValkeyServer
+from tests.support.paths import ROOT
+from tests.support.valkey import ValkeyServer
 
 COMMANDS = ROOT / "sidecar" / "cli"
 PRINTERS = {"output/console.py", "output/questions.py"}
@@ -252,7 +252,7 @@ def test_commands_print_through_the_console_alone():
         if path.relative_to(COMMANDS).as_posix() not in PRINTERS | PROGRAMS
         for line in raw_prints(path.read_text())
     ]
-    assert not found, "print with sidecar.cli.output.console instead"
+    assert not found, "print with sidecar.terminal instead"
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.cli.options.journal_options import format_record
 from sidecar.core.log.record import StateChangeRecord, StateType
-from tests import builders
+from tests.support import builders
 
 ORDER = {"scope": {"kind": "model", "value": "llama"}, "reason": "a leak", "requested_by": "Ada"}
 

@@ -10,9 +10,9 @@ from sidecar.cli.output import trust_document
 from sidecar.core.envelope import PublicKey
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Floors, Limits, Mark, Quorum, Role, TrustBody
-from sidecar.signer import FileSigner
-from tests import builders
-from tests.builders import DAY_MS, NOW, signer
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW, signer
 
 BODY = builders.trust_body()
 NEW = FileSigner(bytes([7] * 32))

@@ -5,7 +5,7 @@ import contextlib
 import pytest
 
 from sidecar.cli.peers import fleet_use, peer_logins
-from sidecar.cli.scaffold import accounts
+from sidecar.deployment.scaffold import accounts
 from tests.cli.peers.deployment import ADMINISTRATOR, Deployment, first_accounts
 
 

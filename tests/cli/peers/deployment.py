@@ -3,14 +3,14 @@
 import json
 import socket
 
-from sidecar import clock
-from sidecar.cli.scaffold import accounts
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from sidecar.sync.resp_commands import encode
-from tests import builders
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.resp_commands import encode
 from tests.cli.operator_session import Operator
-from tests.valkey import HOST, ValkeyServer
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
 
 ADMINISTRATOR = "user admin on >admin ~* &* +@all"
 # The rules of the first release, which refuse SCAN, GETRANGE and UNLINK.

@@ -4,17 +4,16 @@ import shlex
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli import bundled_files
 from sidecar.cli.check import observation
-from sidecar.cli.output.console import BAD_DATA, FAILURE, USAGE
 from sidecar.cli.peers import fleet_use
-from sidecar.cli.scaffold import accounts
 from sidecar.core.instant import Now
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
-from tests import builders
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.host import bundled_files, clock
+from sidecar.terminal import BAD_DATA, FAILURE, USAGE
 from tests.cli.peers.deployment import ADMINISTRATOR, Deployment, first_accounts
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

@@ -5,13 +5,13 @@ from dataclasses import replace
 from pathlib import Path
 
 from sidecar.audit.format import checkpoints
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.core.decision.gate import Decision, Denial, Gate, Permit, decide
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import Header, RequestHead
 from sidecar.core.rules import policy, routes
-from tests import builders
+from sidecar.policy.manifests.loader import load_policy, load_routes
 from tests.audit import journals
+from tests.support import builders
 
 Request = tuple[str, str, tuple[Header, ...]]
 Asked = Request | Denial

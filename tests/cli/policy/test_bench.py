@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.cli.policy.commands import policy
 from sidecar.core import canonical
 from sidecar.core.rules.policy import TYPE
+from sidecar.terminal import BAD_DATA
 from tests.cli.policy.made import CHAT, policy_file, table_file
 
 # What golang.org/x/perf/benchfmt takes for a result.

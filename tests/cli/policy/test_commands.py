@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
+from sidecar import terminal
 from sidecar.cli.main import epochgate
-from sidecar.cli.output import console
 from sidecar.cli.policy.commands import load_policy, load_routes, policy
 from sidecar.core import canonical
 from sidecar.core.rules import policy as core_policy
 from sidecar.core.rules import routes as core_routes
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 POLICIES = ROOT / "policies"
 OPENAI = POLICIES / "openai.yaml"
@@ -109,7 +109,7 @@ def test_a_folder_named_invalid_is_skipped(tmp_path: Path) -> None:
     wrong.mkdir(parents=True)
     (wrong / "wrong.yaml").write_text("kind: [")
     assert run("test", tmp_path).exit_code == 0
-    assert run("test", tmp_path / "invalid").exit_code == console.BAD_DATA
+    assert run("test", tmp_path / "invalid").exit_code == terminal.BAD_DATA
 
 
 def test_test_exits_with_2_and_shows_expected_and_actual_decision(tmp_path: Path) -> None:

@@ -2,7 +2,6 @@
 
 import pytest
 
-from sidecar.cli.cel import compile_expression
 from sidecar.cli.policy import expression_values
 from sidecar.cli.policy.expression_values import Part
 from sidecar.core.instant import BootNs, Now, WallMs
@@ -10,6 +9,7 @@ from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.evaluation_context import GETTERS, UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.expression.environment import DECLARED
 from sidecar.core.rules.routes import NO_ROUTES
+from sidecar.policy.cel import compile_expression
 
 HEAD = RequestHead(
     b"POST", b"/v1/chat?a=1", b"/v1/chat", ((b"host", b"h"), (b"x-tier", b"gold"), (b"n", b"7"))

@@ -6,9 +6,9 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar.cli.manifests import schema
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy.commands import policy
+from sidecar.policy.manifests import schema
 
 GOOD = """\
 apiVersion: epochgate.io/v1alpha1
@@ -53,7 +53,7 @@ def test_only_changed_files_are_written_and_listed(ugly: Path, good: Path) -> No
 
 def test_check_lists_unformatted_files_and_writes_nothing(ugly: Path, good: Path) -> None:
     found = run("fmt", "--check", good, ugly)
-    assert (found.exit_code, found.stdout) == (console.DIFFERENT, f"{ugly}\n")
+    assert (found.exit_code, found.stdout) == (terminal.DIFFERENT, f"{ugly}\n")
     assert found.stderr.startswith("error: 1 of 2 files are not formatted; ")
     assert ugly.read_text() == UGLY
     assert run("fmt", "--check", good).exit_code == 0
@@ -61,7 +61,7 @@ def test_check_lists_unformatted_files_and_writes_nothing(ugly: Path, good: Path
 
 def test_diff_shows_what_would_change(ugly: Path) -> None:
     found = run("fmt", "--diff", ugly)
-    assert found.exit_code == console.DIFFERENT
+    assert found.exit_code == terminal.DIFFERENT
     assert "-    match" in found.stdout
     assert "+  match" in found.stdout
 
@@ -91,7 +91,7 @@ def test_a_file_that_cannot_be_formatted_is_not_changed(
     file = tmp_path / "f.yaml"
     file.write_bytes(content)
     found = run("fmt", "-w", file)
-    assert found.exit_code == console.BAD_DATA
+    assert found.exit_code == terminal.BAD_DATA
     assert says in found.stderr
     assert file.read_bytes() == content
 

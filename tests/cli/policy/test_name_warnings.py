@@ -4,9 +4,9 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.policy.commands import policy
-from tests.cli.manifests.test_case_body import ALL, LISTED, TOOLS
 from tests.cli.policy.made import TABLE, policy_file, table_file
-from tests.paths import ROOT
+from tests.policy.manifests.test_case_body import ALL, LISTED, TOOLS
+from tests.support.paths import ROOT
 
 BODY = "{maxBytes: 1KiB, sources: [{body: model}]}"
 SPELLED = BODY[:-1] + ", spelling: {ignoreCase: true, prefixes: [lib/], suffixes: [':latest']}}"

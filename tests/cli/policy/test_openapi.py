@@ -5,10 +5,10 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from sidecar.cli.manifests.server import Operation
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy.commands import policy
-from tests.paths import ROOT
+from sidecar.policy.manifests.server import Operation
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies"
 
@@ -40,7 +40,7 @@ def test_a_listed_operation_fails_if_the_policy_decides_otherwise(run):
         ["GET /health", "GET,DELETE /v1/models/{model}", "WS /socket"],
         ["POST /sleep", "ANY /v1/completions"],
     )
-    assert result.exit_code == console.TESTS_FAILED
+    assert result.exit_code == terminal.TESTS_FAILED
     assert failed(result) == [
         "s: DELETE /v1/models/{model}", "s: WS /socket", "s: POST /v1/completions",
         "s: OPTIONS /v1/completions",
@@ -58,7 +58,7 @@ def test_an_operation_of_openapi_fails_unless_it_is_permitted_or_named_as_left_o
         left_out=["ANY /admin/**", "DELETE /v1/models/{model}"],
         openapi=json.dumps({"paths": paths}),
     )
-    assert result.exit_code == console.TESTS_FAILED
+    assert result.exit_code == terminal.TESTS_FAILED
     assert failed(result) == ["OpenAPI: POST /administration", "OpenAPI: GET /new%1B%20route"]
 
 
@@ -73,13 +73,13 @@ def test_a_wildcard_leaves_out_only_operations_that_are_not_listed_as_permitted(
 @pytest.mark.parametrize("text", ["<html>", "[]", '{"paths": []}', '{"paths": {"/": 1}}'])
 def test_a_file_without_operations_is_refused(run, text):
     result = run(openapi=text)
-    assert (result.exit_code, "lists no operations" in result.output) == (console.BAD_DATA, True)
+    assert (result.exit_code, "lists no operations" in result.output) == (terminal.BAD_DATA, True)
 
 
 @pytest.mark.parametrize("line", ["/health", "get /health", "GET health", "GET /a b"])
 def test_an_operation_without_method_or_path_is_refused(run, line):
     result = run([line])
-    assert result.exit_code == console.BAD_DATA
+    assert result.exit_code == terminal.BAD_DATA
     assert "must be a method and a path" in result.output
 
 

@@ -4,12 +4,12 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.terminal import BAD_DATA, UNAVAILABLE
 from tests.cli.fleet import Fleet, make_fleet
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

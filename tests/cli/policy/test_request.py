@@ -6,9 +6,9 @@ from typing import Any
 import click
 import pytest
 
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.cli.output.console import CliError
 from sidecar.cli.policy import request
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.terminal import CliError
 from tests.cli.policy.made import CHAT, policy_file, table_file
 
 NOTHING: dict[str, Any] = {

@@ -1,9 +1,9 @@
 """`epochgate policy show`."""
 
 from sidecar.core import canonical
-from tests import builders
 from tests.cli.epoch.test_past import DIGEST, run
-from tests.observed import OBSERVING, make_domain
+from tests.support import builders
+from tests.support.observed import OBSERVING, make_domain
 
 
 def test_a_policy_is_found_by_the_beginning_of_its_digest(tmp_path):

@@ -23,9 +23,9 @@ from sidecar.core.rules.policy_body import (
     RuleBody,
 )
 from sidecar.core.rules.routes import NO_ROUTES
-from sidecar.explain.replay.fixture import Fixture
-from tests import builders
+from sidecar.policy.replay.fixture import Fixture
 from tests.cli.policy.policies import HEADS, policies
+from tests.support import builders
 
 ROUTE = {"name": "a", "paths": ["/a"], "upstream": "model"}
 

@@ -8,8 +8,8 @@ from sidecar.authority.signing import epoch_checks
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.cli.regions.two_regions import HEAD, INCOMPLETE, assert_unreached
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

@@ -5,8 +5,8 @@ import json
 import pytest
 
 from sidecar.cli.cluster import first_epoch
-from sidecar.cli.output.console import CliError
 from sidecar.core.objects.trust import Mark
+from sidecar.terminal import CliError
 from tests.cli.regions.two_regions import INCOMPLETE, assert_unreached
 
 pytestmark = pytest.mark.redis

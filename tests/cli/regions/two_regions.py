@@ -8,12 +8,12 @@ from dataclasses import replace
 
 import yaml
 
-from sidecar.cli.local_fleet import processes
 from sidecar.core import envelope
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.deployment.local_fleet import processes
 from tests.cli.operator_session import Operator
+from tests.support import builders
 
 HALTS, HEAD = redis_keys.halts_key("test"), redis_keys.head_key("test")
 INCOMPLETE = 75

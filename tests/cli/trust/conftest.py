@@ -4,11 +4,11 @@ import shlex
 
 import pytest
 
-from sidecar import clock
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
 from tests.cli.fleet import make_fleet
+from tests.support import builders
 
 
 class Operator:

@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar import clock, signer
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import UNVERIFIABLE, USAGE, VERIFICATION_FAILED
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role
+from sidecar.runtime.host import clock, signer
+from sidecar.terminal import UNVERIFIABLE, USAGE, VERIFICATION_FAILED
 
 
 def run(*arguments: object) -> Result:

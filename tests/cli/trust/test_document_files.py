@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.peers import redis_keys
+from sidecar.terminal import BAD_DATA
 
 pytestmark = pytest.mark.redis
 

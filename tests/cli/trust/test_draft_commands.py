@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar import clock, signer
 from sidecar.authority.signing import trust_draft
 from sidecar.cli.main import epochgate, main
-from sidecar.cli.output.console import BAD_DATA, USAGE
 from sidecar.core.objects.trust import Role, RoleKeys, TrustBody
-from tests import builders
-from tests.builders import DAY_MS
+from sidecar.runtime.host import clock, signer
+from sidecar.terminal import BAD_DATA, USAGE
 from tests.cli.fleet import make_fleet
+from tests.support import builders
+from tests.support.builders import DAY_MS
 
 EDITS = ["rotate", "revoke", "add-key", "set-threshold", "set", "renew"]
 

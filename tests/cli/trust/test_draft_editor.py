@@ -7,19 +7,19 @@ import pytest
 from click.testing import CliRunner, Result
 from msgspec.structs import replace
 
-from sidecar import clock
-from sidecar import signer as signing
 from sidecar.authority.signing import peer_objects, trust_draft
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE, VERIFICATION_FAILED
 from sidecar.core import canonical
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role
-from sidecar.sync.redis_client import Peer
-from tests import builders
-from tests.builders import signer
+from sidecar.runtime.host import clock
+from sidecar.runtime.host import signer as signing
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, USAGE, VERIFICATION_FAILED
 from tests.cli.fleet import Fleet, make_fleet
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.builders import signer
+from tests.support.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 

@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.cli.trust import fleet_view
 from sidecar.core.instant import Now
 from sidecar.core.issuer import governance
 from sidecar.core.objects.trust import LogHead, Role
 from sidecar.core.peers import redis_keys
-from tests.builders import beat_bytes, signer
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA
+from tests.support.builders import beat_bytes, signer
 
 pytestmark = pytest.mark.redis
 

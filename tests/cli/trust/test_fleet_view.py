@@ -2,11 +2,11 @@
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.output.console import BAD_DATA
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA
+from tests.support import builders, rotation
 
 pytestmark = pytest.mark.redis
 

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from sidecar import signer
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import BAD_DATA, USAGE
 from sidecar.core.objects import trust
+from sidecar.runtime.host import signer
+from sidecar.terminal import BAD_DATA, USAGE
 
 DRAFT = ("--trust", "t/trust.json", "--out", "draft.json")
 

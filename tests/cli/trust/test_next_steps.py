@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.cli.trust.document_files import read_draft
 from sidecar.core.objects.trust import Role
-from tests.builders import signer
+from tests.support.builders import signer
 
 pytestmark = pytest.mark.redis
 

@@ -2,10 +2,11 @@
 
 import pytest
 
-from sidecar import __version__, clock
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE
+from sidecar import __version__
 from sidecar.core.peers import redis_keys
-from tests import builders
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, UNAVAILABLE
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

@@ -9,14 +9,14 @@ from typing import Any
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar import clock
 from sidecar.cli.main import epochgate, main
-from sidecar.cli.output.console import BAD_DATA, UNAVAILABLE, USAGE
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests.builders import signer
+from sidecar.runtime.host import clock
+from sidecar.terminal import BAD_DATA, UNAVAILABLE, USAGE
 from tests.cli.fleet import Fleet, make_fleet
-from tests.valkey import ValkeyServer
+from tests.support.builders import signer
+from tests.support.valkey import ValkeyServer
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 

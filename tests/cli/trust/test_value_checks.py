@@ -3,7 +3,7 @@
 import pytest
 
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output.console import USAGE
+from sidecar.terminal import USAGE
 from tests.cli.trust.test_sign_commands import run
 
 

@@ -6,15 +6,15 @@ import yaml
 
 from sidecar.authority import state_file
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.scaffold import keys
 from sidecar.cli.up import audit_pruning, report
-from sidecar.config import read
 from sidecar.core import envelope
 from sidecar.core.issuer import state
 from sidecar.core.objects import epoch
 from sidecar.core.peers.high_water_marks import ObjectMark
-from tests import builders
+from sidecar.deployment.scaffold import keys
+from sidecar.runtime.config import read
 from tests.cli.up.test_commands import folder, service, up  # noqa: F401, fixtures
+from tests.support import builders
 
 # ruff: noqa: F811, the tests take these fixtures
 

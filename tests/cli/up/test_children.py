@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from sidecar.cli.output.console import CliError
 from sidecar.cli.up import children
+from sidecar.terminal import CliError
 
 
 @pytest.fixture

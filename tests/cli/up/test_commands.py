@@ -6,12 +6,12 @@ from contextlib import ExitStack
 import pytest
 from click.testing import CliRunner
 
-from sidecar.cli.local_fleet import processes
 from sidecar.cli.main import epochgate
 from sidecar.cli.up import commands, gate_files, policy_choice, recognition, record, web_console
-from sidecar.config import read
-from sidecar.config.traffic import Address
-from tests.valkey import free_port
+from sidecar.deployment.local_fleet import processes
+from sidecar.runtime.config import read
+from sidecar.runtime.config.traffic import Address
+from tests.support.valkey import free_port
 
 
 @pytest.fixture

@@ -2,11 +2,11 @@
 
 import pytest
 
-from sidecar.cli.manifests import loader
 from sidecar.cli.up import discovery_check
 from sidecar.core.rules import routes
-from tests.cli.scaffold.scripted_service import scripted_service
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from tests.deployment.scaffold.scripted_service import scripted_service
+from tests.support.paths import ROOT
 
 GATE = "http://127.0.0.1:1"
 

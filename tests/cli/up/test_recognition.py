@@ -13,8 +13,8 @@ from starlette.applications import Starlette
 from starlette.routing import Mount
 
 from sidecar.cli.up.recognition import recognise
-from sidecar.config.traffic import Address
-from tests.cli.scaffold.scripted_service import scripted_service
+from sidecar.runtime.config.traffic import Address
+from tests.deployment.scaffold.scripted_service import scripted_service
 
 REPLY = '{"jsonrpc": "2.0", "id": 1, "result": {}}'
 

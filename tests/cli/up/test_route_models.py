@@ -2,16 +2,16 @@
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.scaffold.models import route_text
-from sidecar.cli.scaffold.models.model_list import ModelList
-from sidecar.cli.scaffold.models.servers import NO_ANSWER
 from sidecar.cli.up import policy_choice, record, route_models
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules.served_models import ServedModelBody
+from sidecar.deployment.scaffold.models import route_text
+from sidecar.deployment.scaffold.models.model_list import ModelList
+from sidecar.deployment.scaffold.models.servers import NO_ANSWER
+from sidecar.policy.manifests import loader
 from tests.cli.up.test_commands import folder, service, up  # noqa: F401, fixtures
-from tests.paths import ROOT
-from tests.valkey import free_port
+from tests.support.paths import ROOT
+from tests.support.valkey import free_port
 
 # ruff: noqa: F811, the tests take these fixtures
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import yaml
 
-from sidecar.cli.demo.serving import LAST_LINE
-from sidecar.cli.demo.stay import ENV
-from sidecar.cli.local_fleet.processes import Process, epochgate
+from sidecar.deployment.demo.serving import LAST_LINE
+from sidecar.deployment.demo.stay import ENV
+from sidecar.deployment.local_fleet.processes import Process, epochgate
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 import pytest
 from playwright.sync_api import expect
 
-from sidecar.cli.local_fleet.fleet import run_command
+from sidecar.deployment.local_fleet.fleet import run_command
 from tests.console import hostile
 from tests.console.browser import NARROW, sideways_overflow, watched_page
 from tests.console.demo.launch import launched
@@ -297,6 +297,6 @@ def test_the_controls_listen_on_loopback_and_only_the_output_has_the_token(demo)
 
 
 def test_only_the_demo_starts_the_controls():
-    command = [sys.executable, "-m", "sidecar.cli.demo.controls"]
+    command = [sys.executable, "-m", "sidecar.deployment.demo.controls"]
     done = subprocess.run(command, input="", capture_output=True, text=True, check=False)
     assert (done.returncode, "epochgate demo --stay" in done.stderr) == (1, True)

@@ -8,9 +8,9 @@ from sidecar.console.server.answers import ApiError
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import trust as trust_document
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.builders import DOMAIN, NOW, POLICY
 from tests.console.governance.stored import StoredPeer
+from tests.support import builders
+from tests.support.builders import DOMAIN, NOW, POLICY
 
 TRUST = builders.make_trust()
 

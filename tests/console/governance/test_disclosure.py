@@ -8,9 +8,9 @@ from sidecar.console.server.hidden import Hidden
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Revoked
 from sidecar.core.rules import policy_body
-from sidecar.explain.policy.differences import compare_bytes
-from sidecar.explain.policy.route_differences import compare_routes
-from tests import builders
+from sidecar.policy.diff.differences import compare_bytes
+from sidecar.policy.diff.route_differences import compare_routes
+from tests.support import builders
 
 EXPRESSION = {
     "code": [["string", "/secret-path secret-header"]],

@@ -4,9 +4,9 @@ from sidecar.console.governance import sentences
 from sidecar.console.governance.forgeries import ForgeryFinder
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.builders import DOMAIN, NOW
 from tests.console.governance.stored import StoredPeer
+from tests.support import builders
+from tests.support.builders import DOMAIN, NOW
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

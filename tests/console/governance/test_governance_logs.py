@@ -14,7 +14,7 @@ from sidecar.core.issuer import governance
 from sidecar.core.log import merkle, tiles
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.objects.trust import LogHead, Role
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 KEY = builders.signer(Role.LOG)

@@ -12,18 +12,18 @@ from contextlib import contextmanager
 import pytest
 from playwright.sync_api import expect
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.fleet import EPOCH_KEYS
 from sidecar.console.governance import part
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import epoch as epochs
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from sidecar.signer import sign
-from tests import builders
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.fleet import EPOCH_KEYS
+from sidecar.runtime.host.signer import sign
 from tests.console import hostile
 from tests.console.browser import NARROW, sideways_overflow
 from tests.console.fleet import DOMAIN, POLICY, SHORT_LEASES
+from tests.support import builders
 
 VERIFIED, REPORTED = "verified here", "reported by this server"
 MODELS = "    - {name: models, action: permit, methods: [GET], paths: [/v1/models]}\n"

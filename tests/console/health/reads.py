@@ -7,9 +7,9 @@ from sidecar.console.health.sightings import Tracker
 from sidecar.core.issuer.fleet import INSTANCES_MAX, KEEP_MIN_MS, Fleet
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark
-from tests import builders
-from tests.builders import NOW, now
 from tests.core.issuer.fleet_updates import update
+from tests.support import builders
+from tests.support.builders import NOW, now
 
 SERVING = {
     "state": "running", "lease_ms_left": 3000, "epoch": Mark(seq=1, sha256="e" * 64),

@@ -14,9 +14,9 @@ from sidecar.core.objects.report import AuditHead
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.reason import BY_CODE
-from tests import builders
-from tests.builders import NOW, now
 from tests.console.health.reads import Reads, closed, fleet_of, kinds, report
+from tests.support import builders
+from tests.support.builders import NOW, now
 
 PATIENT = {"silent-after-ms": 60_000}
 

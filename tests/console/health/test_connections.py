@@ -3,9 +3,9 @@
 from sidecar.console.health.connections import describe_peers
 from sidecar.console.peer_view import SeenBeat, View
 from sidecar.console.peers import PeerStatus
-from tests import builders
-from tests.builders import NOW
 from tests.console.health.reads import fleet_of
+from tests.support import builders
+from tests.support.builders import NOW
 
 
 def test_a_peer_that_an_authority_or_a_sidecar_cannot_reach_is_named():

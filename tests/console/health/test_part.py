@@ -8,7 +8,7 @@ from urllib.parse import urlencode
 import pytest
 from playwright.sync_api import expect
 
-from sidecar.cli.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.configuration import Timing
 from tests.console import hostile
 from tests.console.browser import NARROW, sideways_overflow
 from tests.console.reports import Reports

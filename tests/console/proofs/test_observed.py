@@ -7,7 +7,7 @@ from sidecar.cli.proof import proof
 from sidecar.console.proofs import viewer
 from sidecar.core.log.record import MODEL_ANNOTATION
 from tests.console.proofs.test_page import choose, says
-from tests.observed import OBSERVED_GET, make_domain
+from tests.support.observed import OBSERVED_GET, make_domain
 
 
 def test_the_viewer_shows_observe_mode_the_model_and_the_policy(page, tmp_path):

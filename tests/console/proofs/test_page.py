@@ -10,15 +10,15 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import expect
 
-from sidecar import clock
 from sidecar.console.proofs import part, viewer
-from tests import builders
+from sidecar.runtime.host import clock
 from tests.console import hostile
 from tests.console.browser import NARROW, chromium, sideways_overflow, watched_page
 from tests.console.fleet import DENIED
 from tests.console.proofs.forgeries import FORGERIES, forged
 from tests.console.proofs.witnessed import INSECURE_HOST, witnessed_fleet
 from tests.console.records import LogWriter
+from tests.support import builders
 
 pytestmark = pytest.mark.redis
 

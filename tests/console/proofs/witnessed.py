@@ -2,9 +2,9 @@
 
 from contextlib import contextmanager
 
-from sidecar.cli.local_fleet.fleet import running
+from sidecar.deployment.local_fleet.fleet import running
 from tests.console.fleet import ConsoleFleet
-from tests.integration.forks import forked_fleets
+from tests.system.integration.forks import forked_fleets
 
 INSECURE_HOST = "console.test"  # the browser resolves it to the loopback, but does not trust it
 
@@ -25,6 +25,6 @@ class _WitnessedFleet(ConsoleFleet):
 @contextmanager
 def witnessed_fleet(folder):
     fleet = _WitnessedFleet(folder, services=("planner",))
-    with forked_fleets("sidecar.processes.console"), running(fleet):
+    with forked_fleets("sidecar.console.run"), running(fleet):
         fleet.open()
         yield fleet

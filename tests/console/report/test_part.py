@@ -15,9 +15,9 @@ from sidecar.console import child_process
 from sidecar.console.report import form, jobs, maker, part
 from sidecar.console.report.messages import Status, Task
 from tests.audit_report.builders import Authority, Pod
-from tests.builders import NOW
 from tests.console import hostile
 from tests.console.server.served import BEARER, WITH_TOKEN, serve, until
+from tests.support.builders import NOW
 
 ROUTES = ("/api/report", "/report?make=1")
 

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import aiohttp
 
-from sidecar import clock
-from sidecar.config.roles.console import ConsoleConfig, TokenFile
 from sidecar.console.application import Console
 from sidecar.console.server import context
 from sidecar.core.instant import Now
-from sidecar.telemetry import http_server, logs
-from tests import builders
+from sidecar.runtime.config.roles.console import ConsoleConfig, TokenFile
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import http_server, logs
+from tests.support import builders
 
 TOKEN = "a-token-for-the-tests"
 WITH_TOKEN = {"token_file": TokenFile("tokenFile", Path("token"))}

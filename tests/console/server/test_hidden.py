@@ -6,8 +6,8 @@ import pytest
 
 from sidecar.console.server.hidden import Hidden
 from sidecar.core.objects.trust import Revoked
-from tests import builders
 from tests.console.server.served import serve
+from tests.support import builders
 
 RECORD = {
     "path": "/PATH", "headers": {"x-a": "HEADER"}, "annotations": {"a": "COMPUTED"},

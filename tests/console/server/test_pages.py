@@ -5,7 +5,7 @@ import re
 from sidecar.console.application import PARTS
 from sidecar.console.server.pages import PAGES, STATIC
 from tests.console.server.served import serve
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 
 async def test_each_page_and_each_file_is_served_with_its_type():

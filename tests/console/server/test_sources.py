@@ -6,17 +6,17 @@ from contextlib import asynccontextmanager, closing
 import pytest
 from aiohttp import web
 
-from sidecar import clock
 from sidecar.console import authorities, peers
 from sidecar.console.peer_view import View
 from sidecar.console.server.metrics import ConsoleMetrics
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
-from tests import builders
+from sidecar.runtime.host import clock
 from tests.console.server.served import serve, until
-from tests.integration.harness import Hand
-from tests.valkey import ValkeyServer
+from tests.support import builders
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.harness import Hand
 
 
 @pytest.fixture(scope="module")

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 from click.testing import CliRunner
 
-from sidecar import saved_text
 from sidecar.cli.proof import proof
 from sidecar.core.log import proof_bundle
+from sidecar.runtime.host import saved_text
 from tests.console.verify.damage import b64, compact
 
 RESULTS = {0: "verified", 80: "failed", 81: "unverifiable", 65: "unreadable"}

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.console.browser import watched_page
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "sidecar/console/static/verify"
 _IMPORT = """async (names) => {

@@ -9,7 +9,7 @@ import os
 from nacl import bindings
 
 from sidecar.core import envelope
-from sidecar.signer import sign
+from sidecar.runtime.host.signer import sign
 
 # How many times more cases to compare: `MUTATIONS=30 pytest tests/console/verify`.
 SCALE = int(os.environ.get("MUTATIONS", "1"))

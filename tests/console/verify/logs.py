@@ -23,10 +23,10 @@ from sidecar.core.objects import beat, epoch, services
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
-from sidecar.signer import sign
-from tests import builders, entries, rotation
+from sidecar.runtime.host.signer import sign
 from tests.audit.journals import BOOT, DIGEST_KEY, SEGMENT_BYTES
-from tests.builders import NOW
+from tests.support import builders, entries, rotation
+from tests.support.builders import NOW
 
 LOG_SIGNER = builders.instance_key()
 ORIGIN = f"epochgate/test/chat-{LOG_SIGNER.key_id[:16]}"

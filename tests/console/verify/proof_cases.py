@@ -8,11 +8,11 @@ from sidecar.core import canonical
 from sidecar.core.log import merkle, note
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import Role
-from tests import builders, rotation, saved_forms
 from tests.console.verify import damage, logs
 from tests.console.verify.command import Case
 from tests.console.verify.damage import b64, sample
 from tests.console.verify.logs import LOG_KEY, LOG_SIGNER, ORIGIN, WITNESSES
+from tests.support import builders, rotation, saved_forms
 
 STRANGERS = rotation.other_keys(Role.LOG, 2)
 ANYWHERE = "- record tree checkpoint key witnesses trust epoch policy beat"

@@ -13,14 +13,14 @@ from sidecar.core.objects.trust import Mark, Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW, signers
+from sidecar.runtime.host.signer import sign
 from tests.console.verify import damage, logs
 from tests.console.verify.command import MALFORMED
 from tests.console.verify.damage import b64
 from tests.console.verify.proof_cases import STRANGERS
-from tests.orders import compacted
+from tests.support import builders, rotation
+from tests.support.builders import NOW, signers
+from tests.support.orders import compacted
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

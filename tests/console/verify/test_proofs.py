@@ -8,11 +8,11 @@ from pathlib import Path
 import pytest
 
 from sidecar.cli.proof import SAVED_MAX_BYTES
-from tests import builders
 from tests.console.verify import logs
 from tests.console.verify import proof_cases as cases
 from tests.console.verify.command import compare, run_browser, run_command
 from tests.console.verify.proof_cases import Proof
+from tests.support import builders
 
 OLD = Path(__file__).parent / "3ee06c2"  # written by `demo` and `proof get` of that commit
 SIMPLE, ROTATED = logs.governance(), logs.governance(is_rotated=True, has_entries=True)

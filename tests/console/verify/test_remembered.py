@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests import builders, rotation
-from tests.builders import NOW
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 FIRST = builders.make_trust()
 SECOND = rotation.make_successor(FIRST)

@@ -10,10 +10,10 @@ from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.reason import Reason
 from sidecar.core.rules.policy import PolicyVerdict
-from tests import builders
 from tests.audit.journals import make_snapshot
-from tests.builders import now
 from tests.core.follower.rig import FIRST, TRUST, A, B, C, Rig, beat, make_objects
+from tests.support import builders
+from tests.support.builders import now
 
 LATER = 10_000  # ms; the first lease has expired by then
 LIVE = make_snapshot()

@@ -34,9 +34,9 @@ from sidecar.core.rules.evaluation_context import EvaluationContext
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.profile import BASELINE, Profile
 from sidecar.core.rules.routes import RouteTable
-from tests import clauses
-from tests.builders import make_beat, make_epoch, make_trust, routes_bytes
-from tests.invocations import reading, with_model
+from tests.support import clauses
+from tests.support.builders import make_beat, make_epoch, make_trust, routes_bytes
+from tests.support.invocations import reading, with_model
 
 TRUST = make_trust()
 EPOCH = make_epoch(TRUST)

@@ -15,11 +15,11 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import NO_CLAIM
 from sidecar.core.rules import policy, routes
-from tests import builders
 from tests.core.decision.test_gate import LEASE, NOW, OPEN
 from tests.core.decision.test_gate_parent import DESCENDED
 from tests.core.decision.test_partial_halts import halts
-from tests.invocations import FROM_BODY, with_model
+from tests.support import builders
+from tests.support.invocations import FROM_BODY, with_model
 
 TRUST = builders.make_trust()
 TABLE = routes.parse(builders.routes_bytes(attributes={"model": "x-model", "tenant": "x-tenant"}))

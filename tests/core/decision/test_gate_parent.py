@@ -23,8 +23,8 @@ from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, UNCHECKE
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy_body import ParentBody
 from sidecar.core.rules.profile import BASELINE
-from tests import clauses
 from tests.core.decision.test_gate import EPOCH, LEASE, NOW, WATCHING, make_routes
+from tests.support import clauses
 
 ID = "0123456789abcdef-17"
 YOUNG, OLD = ParentClaim("permit", ID, 500), ParentClaim("permit", ID, 501)

@@ -12,10 +12,10 @@ from sidecar.core.decision.gate import Denial, Permit, decide, recheck
 from sidecar.core.reason import ProtocolError
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import routes
-from tests import builders, clauses
 from tests.core.decision.test_gate import NOW
 from tests.core.decision.test_gate_budgets import make_snapshot
 from tests.core.decision.test_partial_halts import halts
+from tests.support import builders, clauses
 
 HALTED, DENIED = "EG902", "EG204"
 SOURCES = [

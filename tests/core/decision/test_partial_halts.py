@@ -18,9 +18,9 @@ from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import DENY_ALL
 from sidecar.core.rules.routes import RouteTable
-from tests import builders
 from tests.core.decision.test_gate import NOW, OPEN
-from tests.invocations import FROM_BODY, reading, with_model
+from tests.support import builders
+from tests.support.invocations import FROM_BODY, reading, with_model
 
 TRUST = builders.make_trust()
 HALT = builders.make_order(TRUST)

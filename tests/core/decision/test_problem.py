@@ -11,7 +11,7 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import routes
 from tests.audit.journals import make_snapshot
-from tests.builders import now
+from tests.support.builders import now
 
 TABLE = routes.RouteTableBody(
     type=routes.TYPE, name="r", upstreams={"u": routes.UpstreamBody("127.0.0.1", 1)},

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.core.decision import faults, report_counters
 from sidecar.core.decision.report_counters import GateFigures, Traffic
-from tests import builders
+from tests.support import builders
 
 FULL = GateFigures(
     silent_after_ms=1500, recent=Traffic(9, 2), recent_ms=700, clock_ahead_ms=-3000,

@@ -14,7 +14,7 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.reason import Reason
 from sidecar.core.rules.policy import DENY_ALL
 from sidecar.core.rules.routes import NO_ROUTES
-from tests.builders import make_beat, make_epoch, make_trust
+from tests.support.builders import make_beat, make_epoch, make_trust
 
 TRUST = make_trust()
 EPOCH = make_epoch(TRUST)

@@ -25,7 +25,7 @@ from sidecar.core.request.parent_decision import NO_CLAIM, UNCHECKED, ParentClai
 from sidecar.core.rules import policy, profile, routes
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import Policy
-from tests import builders, clauses
+from tests.support import builders, clauses
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -12,8 +12,8 @@ from sidecar.core.lease.lease import Lease
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy, routes
-from tests import builders
-from tests.builders import now
+from tests.support import builders
+from tests.support.builders import now
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

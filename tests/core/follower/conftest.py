@@ -3,7 +3,6 @@
 import pytest
 
 from sidecar.core.follower.state import FollowerState
-from tests.builders import now
 from tests.core.follower.rig import FIRST, Rig, beat
 from tests.core.follower.states import (
     EPOCH,
@@ -12,6 +11,7 @@ from tests.core.follower.states import (
     make_beat,
     make_store,
 )
+from tests.support.builders import now
 
 
 @pytest.fixture

@@ -17,8 +17,8 @@ from sidecar.core.objects.epoch import Activation, Epoch
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import high_water_marks, redis_keys
-from tests import builders
-from tests.builders import now
+from tests.support import builders
+from tests.support.builders import now
 
 A, B, C = PEERS = tuple(PeerId(name) for name in "abc")
 TRUST = builders.make_trust()

@@ -12,9 +12,9 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Revoked, Role, Trust
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.peers.content_store import ContentStore
-from sidecar.signer import sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
+from tests.support.builders import NOW
 
 TERMS = LeaseTerms(ttl_ms=4000, skew_ms=500, drift_ppm=2000)
 TRUST = builders.make_trust()

@@ -9,8 +9,8 @@ from sidecar.core.instant import Now
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers.high_water_marks import ObjectMark
-from tests import builders
-from tests.builders import now
+from tests.support import builders
+from tests.support.builders import now
 
 TERMS = LeaseTerms(ttl_ms=4000, skew_ms=500, drift_ppm=2000)
 TRUST = builders.make_trust()

@@ -21,8 +21,8 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.parent_decision import ParentRequirement
 from sidecar.core.rules.policy import DENY_ALL
 from sidecar.core.rules.profile import BASELINE
-from tests import builders, covering
-from tests.builders import NOW, now
+from tests.support import builders, covering
+from tests.support.builders import NOW, now
 
 TRUST = builders.make_trust()
 WHO = covering.identity()

@@ -6,7 +6,7 @@ from sidecar.core.follower import equivocation
 from sidecar.core.follower.equivocation import SeenBeats, evidence_id
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers.high_water_marks import Latch
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

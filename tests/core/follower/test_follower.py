@@ -12,9 +12,7 @@ from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.reason import Reason
-from sidecar.signer import sign
-from tests import builders
-from tests.builders import now
+from sidecar.runtime.host.signer import sign
 from tests.core.follower.rig import (
     CLEAR,
     FIRST,
@@ -35,6 +33,8 @@ from tests.core.follower.rig import (
     make_objects,
     of_type,
 )
+from tests.support import builders
+from tests.support.builders import now
 
 # -- rule 1: a round, and what counts in it
 

@@ -14,8 +14,6 @@ from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Floors, Mark, Role, Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders, rotation
-from tests.builders import now
 from tests.core.follower.rig import (
     FIRST,
     FIRST_RAW,
@@ -31,6 +29,8 @@ from tests.core.follower.rig import (
     make_objects,
     of_type,
 )
+from tests.support import builders, rotation
+from tests.support.builders import now
 
 
 @pytest.fixture

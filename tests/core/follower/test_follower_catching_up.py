@@ -12,11 +12,11 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Mark, Revoked, Role
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.reason import Reason
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
 from tests.core.follower.rig import FIRST, NEXT, TRUST, Rig, beat, make_reply, of_type
-from tests.orders import clear_of
+from tests.support import builders, rotation
+from tests.support.builders import NOW
+from tests.support.orders import clear_of
 
 AT_FIRST = rotation.floors(Mark(seq=1, sha256=FIRST.sha256))
 NEW_KEYS = rotation.other_keys(Role.EPOCH)

@@ -8,8 +8,6 @@ from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.rig import (
     FIRST,
     TRUST,
@@ -23,6 +21,8 @@ from tests.core.follower.rig import (
     make_reply,
     of_type,
 )
+from tests.support import builders, covering
+from tests.support.builders import now
 
 STEP_MS = 1000
 

@@ -7,10 +7,10 @@ from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from tests import builders, rotation
-from tests.builders import NOW, now
 from tests.core.follower.rig import CLEAR, FIRST, HALT, TRUST, Rig, last_round
-from tests.orders import clear_of, compacted, drill
+from tests.support import builders, rotation
+from tests.support.builders import NOW, now
+from tests.support.orders import clear_of, compacted, drill
 
 COMPACTION = compacted(NO_HALTS.union([HALT, CLEAR]))
 

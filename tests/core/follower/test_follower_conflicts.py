@@ -6,8 +6,6 @@ from sidecar.core.decision.snapshot import HoldKind, State
 from sidecar.core.follower import events as ev
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.rig import (
     FIRST,
     FIRST_RAW,
@@ -18,6 +16,8 @@ from tests.core.follower.rig import (
     beat,
     of_type,
 )
+from tests.support import builders
+from tests.support.builders import now
 
 # -- rule 7: contradictions
 

@@ -7,9 +7,9 @@ from sidecar.core.follower import events as ev
 from sidecar.core.objects import epoch, services
 from sidecar.core.peers import content_store
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.core.follower.rig import IMMEDIATE, TRUST, Rig, beat, of_type
-from tests.entries import blob_key, entry, policy_bytes, publish
+from tests.support import builders
+from tests.support.entries import blob_key, entry, policy_bytes, publish
 
 OWN, OTHER = policy_bytes("own"), policy_bytes("other")
 TABLE = builders.routes_bytes(

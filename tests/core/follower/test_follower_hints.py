@@ -7,8 +7,6 @@ from sidecar.core.follower.pace import AFTER_ORDERS_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.rig import (
     CLEAR,
     FIRST,
@@ -23,6 +21,8 @@ from tests.core.follower.rig import (
     make_reply,
     of_type,
 )
+from tests.support import builders
+from tests.support.builders import now
 
 GLANCE = 0
 

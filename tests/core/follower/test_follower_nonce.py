@@ -13,8 +13,6 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Telemetry
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.rig import (
     FIRST,
     FIRST_RAW,
@@ -32,6 +30,8 @@ from tests.core.follower.rig import (
     make_reply,
     of_type,
 )
+from tests.support import builders, covering
+from tests.support.builders import now
 
 WHO = covering.identity()
 WORTH_NS = 4000 * NS_PER_MS * 998_000 // 1_000_000  # what is left of a ttl at the report

@@ -12,8 +12,6 @@ from sidecar.core.objects.epoch import Audit, Epoch, ProfileRef, Telemetry
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy, routes
-from tests import builders
-from tests.builders import now
 from tests.core.follower.rig import (
     FIRST,
     FIRST_RAW,
@@ -26,6 +24,8 @@ from tests.core.follower.rig import (
     make_objects,
 )
 from tests.core.follower.test_follower_nonce import WHO, Reporting, covering_beat, proof
+from tests.support import builders
+from tests.support.builders import now
 
 STRICT = builders.profile_bytes()
 TIGHT_TTL_MS, TIGHT_SKEW_MS = 3000, 600

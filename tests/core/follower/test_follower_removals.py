@@ -8,8 +8,8 @@ from sidecar.core import canonical
 from sidecar.core.objects.epoch import Scope
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.core.follower.rig import TRUST, Rig, beat, last_round
+from tests.support import builders
 
 NAMED = Scope(services=("model", "other"), regions=(), tenants=(), instances=())
 FEWER = Scope(services=("model",), regions=(), tenants=(), instances=())

@@ -12,9 +12,9 @@ from sidecar.core.follower import events as ev
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.objects import epoch
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.rig import TRUST, A, B, C, Rig, beat, make_objects, of_type
+from tests.support import builders
+from tests.support.builders import now
 
 ONE, TWO = "1" * 64, "2" * 64
 GOOD = Measurement(ONE, ONE, None, {"weights": ONE}, now(0), 1)

@@ -13,7 +13,6 @@ from sidecar.core.objects.epoch import Epoch, Scope
 from sidecar.core.objects.halt import Order, OrderSet
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.core.follower.rig import (
     FIRST,
     TRUST,
@@ -24,6 +23,7 @@ from tests.core.follower.rig import (
     make_objects,
     of_type,
 )
+from tests.support import builders
 
 TABLE = builders.routes_bytes(attributes={"tenant": "x-tenant"})
 ACME = Scope(services=(), regions=(), tenants=("acme",), instances=())

@@ -17,9 +17,7 @@ from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Floors, Mark, Revoked, Role, Trust
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.reason import Reason
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import ROLES, now
+from sidecar.runtime.host.signer import sign
 from tests.core.follower.rig import (
     FIRST,
     FIRST_RAW,
@@ -38,6 +36,8 @@ from tests.core.follower.rig import (
     make_reply,
     of_type,
 )
+from tests.support import builders, rotation
+from tests.support.builders import ROLES, now
 
 
 def next_trust_body(before: Trust, **changes: Any) -> trust.TrustBody:
@@ -105,7 +105,7 @@ class Rotating(Rig):
         return commands
 
     def crashed(self) -> "Rotating":
-        """Return a new process that starts from the disk, as in `processes/parts/follower.py`."""
+        """Return a new process that starts from the disk, as in `gate/lease/follower.py`."""
         assert self.disk is not None
         stored = high_water_marks.decode(self.disk, "test")
         in_force = high_water_marks.trust_in_force(stored, self.trust, builders.NOW)

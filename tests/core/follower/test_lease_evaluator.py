@@ -26,8 +26,8 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.parent_decision import BY_PROFILE
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.profile import BASELINE
-from tests import builders, covering
-from tests.builders import NOW, ROLES, now
+from tests.support import builders, covering
+from tests.support.builders import NOW, ROLES, now
 
 A, B = PEERS = (PeerId("a"), PeerId("b"))
 

@@ -4,7 +4,7 @@ from sidecar.core.follower import lifecycle as steps
 from sidecar.core.follower.events import LifecycleTrace
 from sidecar.core.follower.lifecycle import LifecycleTracker, PassedSteps
 from sidecar.core.reason import Reason
-from tests.builders import now
+from tests.support.builders import now
 
 GROUND: steps.Evidence = {"epoch": "e", "trust": "t"}
 MIDDLE = range(steps.SYNCHRONIZATION, steps.EVALUATION)

@@ -7,10 +7,10 @@ import pytest
 from sidecar.core.follower import events as ev
 from sidecar.core.objects.epoch import Telemetry
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.reading.timed_rig import TIMEOUT_MS, TimedRig
 from tests.core.follower.rig import FIRST, TRUST, A, C, make_objects
+from tests.support import builders
+from tests.support.builders import now
 
 
 def gaps(times: list[int]) -> set[int]:

@@ -17,10 +17,10 @@ from sidecar.core.objects.trust import Floors, Mark, Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.high_water_marks import ObjectMark
 from sidecar.core.reason import Reason
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.rig import FIRST, HALT, NEXT, TRUST, beat, make_reply
 from tests.core.follower.test_follower_trust import next_trust
+from tests.support import builders, covering
+from tests.support.builders import now
 
 A = PeerId("a")
 

@@ -13,9 +13,9 @@ from sidecar.core.objects import beat, halt
 from sidecar.core.objects.trust import Role, TrustRef
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from sidecar.signer import sign
-from tests import builders
-from tests.builders import NOW, now
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
+from tests.support.builders import NOW, now
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -21,8 +21,8 @@ from sidecar.core.objects.report import NOT_MEASURED, Lifecycle, Measured
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from sidecar.core.rules.evaluation_context import Workload
-from tests import builders, covering
-from tests.builders import now
+from tests.support import builders, covering
+from tests.support.builders import now
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

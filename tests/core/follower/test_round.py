@@ -8,7 +8,7 @@ from sidecar.core.lease.quorum import Agreement, NoQuorum, PeerId, Split, Vote
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.reason import Reason
-from tests import builders
+from tests.support import builders
 
 A, B, C = (PeerId(name) for name in "abc")
 TRUST = builders.make_trust()

@@ -6,14 +6,14 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar.config.keys import FILES_MAX
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind
 from sidecar.core.follower.runtime_integrity import Measurement, RuntimeIntegrity, check_measurement
 from sidecar.core.instant import Now
 from sidecar.core.objects import epoch, report
 from sidecar.core.objects.epoch import NO_DEMANDS, Runtime
 from sidecar.core.reason import Reason
-from tests.builders import make_epoch, make_trust, now
+from sidecar.runtime.config.keys import FILES_MAX
+from tests.support.builders import make_epoch, make_trust, now
 
 MAX_AGE_MS = 5_000
 ONE, TWO = "1" * 64, "2" * 64

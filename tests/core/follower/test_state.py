@@ -12,8 +12,6 @@ from sidecar.core.instant import Now
 from sidecar.core.objects.trust import Floors, Mark, Role, Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import DAY_MS, NOW, now
 from tests.core.follower.states import (
     EPOCH,
     EPOCH_RAW,
@@ -27,6 +25,8 @@ from tests.core.follower.states import (
     revoking,
     successor,
 )
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW, now
 
 # -- numbers only grow
 

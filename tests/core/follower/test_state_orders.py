@@ -13,8 +13,6 @@ from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import DAY_MS, NOW
 from tests.core.follower.states import (
     CLEAR,
     HALT,
@@ -23,6 +21,8 @@ from tests.core.follower.states import (
     make_beat,
     revoking,
 )
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW
 
 # -- orders
 

@@ -10,8 +10,8 @@ from sidecar.core.issuer.events import Condition
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects import beat, halt, trust
 from sidecar.core.objects.trust import Role, Trust
-from tests import builders, rotation
-from tests.builders import NOW
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 KEY = builders.signer(Role.BEAT)

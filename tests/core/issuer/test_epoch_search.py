@@ -10,9 +10,9 @@ from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Mark, Role, Trust
 from sidecar.core.peers import redis_keys
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 KEY_ID = builders.signer(Role.BEAT).key_id

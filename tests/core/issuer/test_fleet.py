@@ -14,11 +14,11 @@ from sidecar.core.objects import epoch, halt, report
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Mark
-from sidecar.signer import sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer.fleet_updates import update
 from tests.core.issuer_world import PEERS, World
+from tests.support import builders
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

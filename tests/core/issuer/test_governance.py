@@ -10,8 +10,8 @@ from sidecar.core.issuer.state import IssuerState
 from sidecar.core.log import record
 from sidecar.core.objects import halt
 from sidecar.core.objects.trust import LogHead, Role
-from tests import builders, rotation
 from tests.core.issuer_world import GOVERNANCE, KEY, LOG_KEY
+from tests.support import builders, rotation
 
 TRUST = builders.make_trust()
 SECOND = rotation.make_successor(TRUST)

@@ -9,7 +9,7 @@ from sidecar.core.log import merkle
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders
+from tests.support import builders
 
 KEY = builders.signer(Role.LOG)
 

@@ -23,9 +23,7 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects import beat
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
-from sidecar.signer import sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import (
     BEAT,
     CLAIMS,
@@ -40,6 +38,8 @@ from tests.core.issuer_world import (
     TRUST,
     World,
 )  # fmt: skip
+from tests.support import builders
+from tests.support.builders import NOW
 
 # --- a beat
 

@@ -10,9 +10,7 @@ from sidecar.core.issuer import state as issued
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import (
     DOMAIN,
     FIRST,
@@ -24,6 +22,8 @@ from tests.core.issuer_world import (
     Memory,
     World,
 )
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 AT_FIRST = rotation.floors(Mark(seq=1, sha256=FIRST.sha256))
 CHAIN = [TRUST]

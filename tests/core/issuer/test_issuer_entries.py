@@ -8,8 +8,8 @@ from sidecar.core.issuer.next_epoch import STEP_KEYS_MAX
 from sidecar.core.issuer.peer_view import PeerView, repair_commands
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.trust import Role
-from tests import builders
-from tests.entries import blob_key, entry, policy_bytes, publish
+from tests.support import builders
+from tests.support.entries import blob_key, entry, policy_bytes, publish
 
 TRUST = builders.make_trust()
 OWN, NEW = policy_bytes("own"), policy_bytes("new")

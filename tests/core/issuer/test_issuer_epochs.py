@@ -9,8 +9,6 @@ from sidecar.core.issuer.events import Command, Condition, WritePeer
 from sidecar.core.objects import epoch
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from tests import builders
-from tests.builders import NOW
 from tests.core.issuer_world import (
     BEAT,
     DOMAIN,
@@ -26,6 +24,8 @@ from tests.core.issuer_world import (
     World,
     make_epoch,
 )  # fmt: skip
+from tests.support import builders
+from tests.support.builders import NOW
 
 
 def test_without_an_epoch_there_is_no_beat_and_one_condition() -> None:

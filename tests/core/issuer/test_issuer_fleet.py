@@ -14,7 +14,6 @@ from sidecar.core.log.merkle import EMPTY_ROOT
 from sidecar.core.objects import beat, halt, report, short_beat
 from sidecar.core.objects.beat import Beat
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.core.issuer_world import (
     DOMAIN,
     FIRST,
@@ -28,6 +27,7 @@ from tests.core.issuer_world import (
     World,
     make_epoch,
 )  # fmt: skip
+from tests.support import builders
 
 
 def name(number: int) -> str:

@@ -3,7 +3,6 @@
 from sidecar.core import canonical
 from sidecar.core.issuer.events import Command, Condition, Sign, Tell
 from sidecar.core.objects import beat
-from tests import builders, rotation
 from tests.core.issuer_world import (
     BEAT,
     FIRST,
@@ -14,6 +13,7 @@ from tests.core.issuer_world import (
     TRUST,
     World,
 )  # fmt: skip
+from tests.support import builders, rotation
 
 
 def test_each_object_is_recorded_once_before_a_beat_names_it() -> None:

@@ -12,13 +12,13 @@ from sidecar.core.objects import halt
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.core.issuer_world import (
     HALTS,
     PEERS,
     TRUST,
     World,
 )  # fmt: skip
+from tests.support import builders
 
 
 def test_a_halt_on_one_peer_is_stored_and_copied_to_the_others_before_the_beat() -> None:

@@ -9,9 +9,7 @@ from sidecar.core.issuer.events import Condition, Sign
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import (
     DOMAIN,
     FIRST,
@@ -24,6 +22,8 @@ from tests.core.issuer_world import (
     TRUST,
     World,
 )  # fmt: skip
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 NEXT = rotation.make_successor(TRUST)
 AFTER = rotation.make_successor(NEXT)

@@ -6,8 +6,8 @@ from sidecar.core.issuer import state
 from sidecar.core.issuer.events import Condition
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
 from tests.core.issuer_world import DOMAIN, FIRST, KEY, PEERS, TRUST, World
+from tests.support import builders, rotation
 
 LISTED, UNLISTED = builders.signer(Role.BEAT, 2), builders.signer(Role.BEAT, 101)
 

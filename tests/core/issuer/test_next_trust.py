@@ -5,8 +5,8 @@ from sidecar.core.issuer.next_trust import CHECK_MS, CHECKED_MAX, TrustSearch
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
-from tests import builders, rotation
-from tests.builders import NOW
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 FIRST = builders.make_trust()
 SECOND = rotation.make_successor(FIRST)

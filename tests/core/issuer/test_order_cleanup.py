@@ -5,9 +5,9 @@ from sidecar.core.issuer.order_cleanup import DRILL_MS, RETRY_MS
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.core.issuer_world import HALTS, PEERS, TRUST, World
-from tests.orders import clear_of, compacted, drill
+from tests.support import builders
+from tests.support.orders import clear_of, compacted, drill
 
 ENDED, ACTIVE = (builders.make_order(TRUST, number=number) for number in (1, 3))
 ORDERS = (ENDED, ACTIVE, clear_of(ENDED))

@@ -9,8 +9,8 @@ from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.content_store import ContentStore
-from tests import builders
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 KEY = builders.signer(Role.BEAT)

@@ -5,8 +5,8 @@ from sidecar.core.issuer.report_proofs import ReportProofs
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.core.issuer.fleet_updates import update
+from tests.support import builders
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -13,8 +13,8 @@ from sidecar.core.issuer import state as issued
 from sidecar.core.issuer.state import RESERVED_AHEAD, IssuerState, State
 from sidecar.core.objects.trust import Mark, Revoked, Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders, rotation
-from tests.builders import NOW
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 KEY = builders.signer(Role.BEAT)

@@ -10,8 +10,8 @@ from sidecar.core.lease.authority_watch import AuthorityWatch, BeatsRead
 from sidecar.core.lease.lease import Freshness, LeaseTerms
 from sidecar.core.objects.beat import Beat, parse_unverified
 from sidecar.core.objects.trust import Role
-from tests import builders
-from tests.builders import now
+from tests.support import builders
+from tests.support.builders import now
 
 TRUST = builders.make_trust()
 KEYS = {number: builders.signer(Role.BEAT, number).key_id for number in (1, 2)}

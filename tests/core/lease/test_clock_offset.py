@@ -2,7 +2,7 @@
 
 from sidecar.core.instant import Now, WallMs
 from sidecar.core.lease.clock_offset import ClockOffset
-from tests.builders import now
+from tests.support.builders import now
 
 
 def measured(*, delay_ms: int, beats: int = 3) -> ClockOffset:

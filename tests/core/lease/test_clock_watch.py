@@ -6,7 +6,7 @@ from sidecar.core.instant import Now, WallMs
 from sidecar.core.lease.clock_watch import PERIOD_MS, ClockWatch
 from sidecar.core.lease.lease import Freshness, LeaseTerms
 from sidecar.core.reason import Reason
-from tests.builders import NOW, now
+from tests.support.builders import NOW, now
 
 STEP_MS = 250
 TERMS = LeaseTerms(ttl_ms=4000, skew_ms=500, drift_ppm=2000)

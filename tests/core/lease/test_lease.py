@@ -15,8 +15,8 @@ from sidecar.core.lease.lease import PPM, Lease, LeaseCandidates, LeaseTerms
 from sidecar.core.lease.quorum import Agreement, PeerId
 from sidecar.core.objects.beat import Beat
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import BOOT, NOW
+from tests.support import builders
+from tests.support.builders import BOOT, NOW
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -2,7 +2,7 @@
 
 from sidecar.core.lease.newest_epoch import NewestEpoch
 from sidecar.core.objects.beat import Beat
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 FIRST = builders.make_epoch(TRUST)

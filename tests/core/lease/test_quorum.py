@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from sidecar.core.lease.quorum import Agreement, NoQuorum, PeerId, Split, Vote, tally
 from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.trust import Mark
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 FIRST = builders.make_epoch(TRUST)

@@ -8,8 +8,8 @@ from sidecar.core.log.cosignature import Cosignature, WitnessKey, WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
 
 # tlog-cosignature, the example at its beginning; and what its text says is signed.
 TEXT = "example.com/behind-the-sofa\n20852163\nCsUYapGGPo4dkMgIAUqom/Xajj7h2fB2MPA3j2jxq2I=\n"

@@ -19,7 +19,7 @@ from sidecar.core.log.note import (
     parse_key,
 )
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 
 # Source: documentation of golang.org/x/mod/sumdb/note.
 GO_KEY = "PeterNeumann+c74f20a3+ARpc2QcUPDhMQegwxbzhKqiBfsVkmqq/LDE4izWy10TW"

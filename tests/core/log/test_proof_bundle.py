@@ -11,8 +11,8 @@ from sidecar.core.log.note import NoteKey
 from sidecar.core.log.provenance import NO_PROVENANCE, Provenance
 from sidecar.core.log.tlog_proof import TlogProof
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner
+from tests.support import builders
 
 BOOT = "0123456789abcdef"
 ORIGIN = checkpoint.origin("test", "pod-1")

@@ -10,8 +10,8 @@ from sidecar.core.log.note import NoteKey
 from sidecar.core.log.tlog_proof import HASHES_MAX, MAX_BYTES, TlogProof
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import ProtocolError
-from tests import builders
 from tests.audit.journals import KEY
+from tests.support import builders
 
 NOTE = b"log\n5\n" + b"A" * 43 + b"=\n\n\xe2\x80\x94 log AAAAAAAA\n"
 ONE = TlogProof(3, (b"\x01" * 32, b"\x02" * 32), NOTE)

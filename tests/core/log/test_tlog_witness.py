@@ -12,7 +12,7 @@ from sidecar.core.log.merkle import Tree
 from sidecar.core.log.note import NoteKey
 from sidecar.core.log.tlog_witness import Refusal, Status, Submission
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import FileSigner
+from sidecar.runtime.host.signer import FileSigner
 
 # tlog-witness, "add-checkpoint", the example request body.
 EXAMPLE = """\

@@ -12,8 +12,8 @@ from sidecar.core.objects import beat
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import sign
-from tests import builders
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

@@ -9,9 +9,9 @@ from sidecar.core.objects import compaction, halt
 from sidecar.core.objects.halt import NO_HALTS, OrderSet, Scope
 from sidecar.core.objects.trust import Mark, Revoked, Role
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders, rotation
-from tests.builders import NOW
-from tests.orders import TRUST, clear_of, compacted, drill, signed_compaction
+from tests.support import builders, rotation
+from tests.support.builders import NOW
+from tests.support.orders import TRUST, clear_of, compacted, drill, signed_compaction
 
 ENDED, ACTIVE = (builders.make_order(TRUST, number=number) for number in (1, 2))
 CLEAR, OLD_DRILL = clear_of(ENDED), drill(4, transient=msgspec.UNSET)

@@ -12,8 +12,8 @@ from sidecar.core.envelope import VerifiedPayload
 from sidecar.core.instant import WallMs
 from sidecar.core.objects import epoch
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders
-from tests.builders import NOW
+from tests.support import builders
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 FIRST = builders.make_epoch(TRUST)

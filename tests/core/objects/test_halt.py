@@ -14,9 +14,9 @@ from sidecar.core.objects import halt, trust
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 HALT = builders.make_order(TRUST)

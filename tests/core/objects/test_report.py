@@ -13,8 +13,8 @@ from sidecar.core import canonical
 from sidecar.core.log import merkle
 from sidecar.core.objects import report
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
-from tests import builders
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
 
 KEY = builders.instance_key()
 BODY = builders.report_body()

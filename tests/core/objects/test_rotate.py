@@ -17,9 +17,9 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects import beat, trust
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.builders import DAY_MS, NOW, signer, signers
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.support.builders import DAY_MS, NOW, signer, signers
 
 FIRST = builders.make_trust()
 OLD = signers(Role.ROOT, 3)

@@ -7,8 +7,8 @@ from msgspec import UNSET
 from sidecar.core import canonical
 from sidecar.core.objects import epoch, services
 from sidecar.core.reason import ProtocolError
-from tests import builders
-from tests.entries import entry, policy_bytes
+from tests.support import builders
+from tests.support.entries import entry, policy_bytes
 
 TRUST = builders.make_trust()
 OWN = entry(policy_bytes("own"))

@@ -7,7 +7,7 @@ from sidecar.core.objects import short_beat
 from sidecar.core.objects.beat import FleetSummary, parse_unverified
 from sidecar.core.objects.short_beat import Frame
 from sidecar.core.objects.trust import LogHead
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

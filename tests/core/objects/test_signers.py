@@ -5,14 +5,13 @@ import sys
 
 import pytest
 
-from sidecar import escape
-from sidecar.core import canonical, readable
+from sidecar.core import canonical, escape, readable
 from sidecar.core.objects.signers import name_keys, signed_by
 from sidecar.core.objects.trust import Role
 from sidecar.core.objects.trust_body import HOLDER_PATTERN
 from sidecar.core.reason import ProtocolError
-from tests import builders
-from tests.rotation import NAMES, NO_NAMES, with_holders
+from tests.support import builders
+from tests.support.rotation import NAMES, NO_NAMES, with_holders
 
 FIRST, SECOND = (key.key_id for key in builders.signers(Role.EPOCH, 2))
 

@@ -13,9 +13,9 @@ from sidecar.core.instant import WallMs
 from sidecar.core.objects import beat, epoch, trust
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.builders import NOW
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.support.builders import NOW
 
 KIND = "application/x-test"
 

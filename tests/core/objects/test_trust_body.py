@@ -7,7 +7,7 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.objects.trust_body import Role, TrustBody
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders
+from tests.support import builders
 
 SAID = canonical.parse(canonical.dump(builders.trust_body()), 1 << 16)
 

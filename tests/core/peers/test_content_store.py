@@ -15,9 +15,9 @@ from sidecar.core.peers.content_store import ContentStore, Missing
 from sidecar.core.peers.high_water_marks import ObjectMark
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules.profile import BASELINE
-from sidecar.signer import sign
-from tests import builders, rotation
-from tests.builders import NOW
+from sidecar.runtime.host.signer import sign
+from tests.support import builders, rotation
+from tests.support.builders import NOW
 
 TRUST = builders.make_trust()
 OTHER_TRUST = builders.make_trust(version=2, prev_sha256="00" * 32)

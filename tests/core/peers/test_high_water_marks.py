@@ -10,7 +10,7 @@ from sidecar.core.objects.trust import TrustRef
 from sidecar.core.peers import high_water_marks
 from sidecar.core.peers.high_water_marks import Latch, Marks, ObjectMark
 from sidecar.core.reason import ProtocolError, Reason
-from tests import builders
+from tests.support import builders
 
 TRUST = builders.make_trust()
 SHA = "ab" * 32

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.pod_keys import Kind, ParsedKey, PodKeys
-from tests import covering
+from tests.support import covering
 
 NAME = "0123456789abcdef" * 2
 POD = PodKeys("test", "chat", NAME)

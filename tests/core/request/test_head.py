@@ -7,7 +7,7 @@ from sidecar.core.request.head import (
     RequestHead,
     single_value,
 )
-from tests.invocations import FROM_BODY, with_model
+from tests.support.invocations import FROM_BODY, with_model
 
 
 def test_a_head_has_the_received_bytes() -> None:

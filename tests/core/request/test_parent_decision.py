@@ -17,7 +17,7 @@ from sidecar.core.request.parent_decision import (
     ParentRequirement,
     Verdict,
 )
-from tests.builders import NOW
+from tests.support.builders import NOW
 
 KEY, OTHER_KEY = bytes(range(32)), bytes(32)
 AHEAD_MS = 1000

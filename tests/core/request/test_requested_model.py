@@ -6,7 +6,7 @@ import pytest
 
 from sidecar.core.request import requested_model
 from sidecar.core.request.head import RequestHead
-from tests.invocations import FROM_BODY, with_model
+from tests.support.invocations import FROM_BODY, with_model
 
 HEAD = RequestHead(b"POST", b"/", b"/v1/chat/completions", ())
 IN_HEADER = ((b"x-model", b"a"),)

@@ -9,8 +9,8 @@ from sidecar.core.canonical import Json
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.rules import clause_check, policy
 from sidecar.core.rules.evaluation_context import EvaluationContext
-from tests import clauses
 from tests.core.rules.test_policy import NO_ROUTES, head, raw, refused, rule
+from tests.support import clauses
 
 TRUE = clauses.TRUE
 TEXT = clauses.text("x")

@@ -16,7 +16,7 @@ from sidecar.core.rules.audit_policy import DEFAULT
 from sidecar.core.rules.effective_limits import AuditLagLimits
 from sidecar.core.rules.policy import DENY_ALL, Policy
 from sidecar.core.rules.profile import BASELINE, Profile
-from tests import builders
+from tests.support import builders
 
 LOCAL = LeaseTerms(4000, 500, 2000, "clock")
 TRUST = builders.make_trust()

@@ -6,9 +6,9 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.rules import enforcement, policy
 from sidecar.core.rules.evaluation_context import Workload
-from tests import builders
-from tests.entries import entry, publish
-from tests.observed import OBSERVING, rolled_out
+from tests.support import builders
+from tests.support.entries import entry, publish
+from tests.support.observed import OBSERVING, rolled_out
 
 TRUST = builders.make_trust()
 MIXED = publish(TRUST, None, {"embed": entry(OBSERVING), "chat": entry(None, builders.ROUTES)})

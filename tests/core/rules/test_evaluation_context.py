@@ -16,8 +16,8 @@ from sidecar.core.rules import evaluation_context as facts
 from sidecar.core.rules import routes
 from sidecar.core.rules.evaluation_context import EvaluationContext, Headers, Workload
 from sidecar.core.rules.expression import DECLARED, EvaluationError
-from tests import builders
-from tests.invocations import FROM_BODY, with_model
+from tests.support import builders
+from tests.support.invocations import FROM_BODY, with_model
 
 TRUST = builders.make_trust()
 EPOCH = builders.make_epoch(TRUST)

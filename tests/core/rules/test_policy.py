@@ -17,7 +17,7 @@ from sidecar.core.rules.clauses import Clause
 from sidecar.core.rules.evaluation_context import EvaluationContext, Workload
 from sidecar.core.rules.policy import DENY_ALL, Policy, PolicyVerdict
 from sidecar.core.rules.routes import NO_ROUTES
-from tests import clauses
+from tests.support import clauses
 
 
 def rule(name: str, action: str = "permit", **changes: Any) -> dict[str, Json]:

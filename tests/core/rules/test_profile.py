@@ -9,7 +9,7 @@ from sidecar.core import canonical
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import profile
 from sidecar.core.rules.profile import BASELINE, Profile, ProfileBody
-from tests import builders
+from tests.support import builders
 
 AUDIT = {
     "durability": "strict", "max_checkpoint_age_ms": 1000, "max_unacked_ms": 5000, "paths": "none",

@@ -11,7 +11,7 @@ from sidecar.core.canonical import Json
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import routes
 from sidecar.core.rules.routes import NO_ROUTES, UpstreamAddress
-from sidecar.proxy.http1 import header_names
+from sidecar.gate.proxy.http1 import header_names
 
 MODEL = {"host": "127.0.0.1", "port": 8000}
 

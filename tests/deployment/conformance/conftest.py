@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from sidecar.cli.conformance.check import BrokenError
-from sidecar.cli.local_fleet.fleet import running
-from tests.cli.conformance.deaf import DeafDeployment
-from tests.integration.forks import forked_fleets
+from sidecar.deployment.conformance.check import BrokenError
+from sidecar.deployment.local_fleet.fleet import running
+from tests.deployment.conformance.deaf import DeafDeployment
+from tests.system.integration.forks import forked_fleets
 
 
 @pytest.fixture(scope="package")

@@ -8,10 +8,10 @@ import asyncio
 import contextlib
 import json
 
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import Answer, View
-from sidecar.cli.local_fleet.processes import Process
 from sidecar.core.decision.validations import VALIDATIONS
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import Answer, View
+from sidecar.deployment.local_fleet.processes import Process
 
 LIMIT_S = 0.2  # how long a check waits here for a symptom that never comes
 

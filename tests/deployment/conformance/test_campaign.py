@@ -6,11 +6,11 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-from sidecar.cli.conformance import campaign
-from sidecar.cli.conformance.checks import all_checks
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.conformance import campaign
+from sidecar.deployment.conformance.checks import all_checks
 from sidecar.explain.requirements import ITEMS
+from sidecar.terminal import CliError
 
 
 def names(*only: str) -> set[str]:

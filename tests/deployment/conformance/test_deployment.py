@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.conformance.check import BrokenError
-from sidecar.cli.conformance.deployment import TIMING, Deployment
-from sidecar.cli.conformance.gate import changed
-from sidecar.config import check, read
 from sidecar.core.objects import trust
-from tests.cli.conformance.deaf import DeafDeployment
+from sidecar.deployment.conformance.check import BrokenError
+from sidecar.deployment.conformance.deployment import TIMING, Deployment
+from sidecar.deployment.conformance.gate import changed
+from sidecar.runtime.config import check, read
+from sidecar.runtime.host import clock
+from tests.deployment.conformance.deaf import DeafDeployment
 
 
 def test_the_configurations_fit_the_trust_document(tmp_path: Path) -> None:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sidecar.cli.conformance import installation
+from sidecar.deployment.conformance import installation
 
 EPOCH = {"seq": 7, "enforcement": "enforce", "demands": []}
 STATE = {

@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.cli.conformance import outcome
-from sidecar.cli.conformance.check import Result
+from sidecar.deployment.conformance import outcome
+from sidecar.deployment.conformance.check import Result
 from sidecar.explain.requirements import BY_ID, ITEMS
 
 

@@ -2,14 +2,14 @@
 
 import pytest
 
-from sidecar import clock
 from sidecar.authority.signing import object_signer
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
-from tests.cli.conformance.deaf import DeafDeployment
+from sidecar.runtime.host import clock
+from tests.deployment.conformance.deaf import DeafDeployment
 
 
 def opened(deployment: DeafDeployment, raw: bytes) -> beat.Beat:

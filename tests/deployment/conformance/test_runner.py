@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.conformance import runner
-from sidecar.cli.conformance.check import BrokenError, Check, covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import View
-from tests.cli.conformance.deaf import LIMIT_S, DeafView
+from sidecar.deployment.conformance import runner
+from sidecar.deployment.conformance.check import BrokenError, Check, covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import View
+from tests.deployment.conformance.deaf import LIMIT_S, DeafView
 
 
 async def held(_: View) -> str:

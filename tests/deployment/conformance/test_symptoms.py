@@ -4,10 +4,10 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.conformance import symptoms
-from sidecar.cli.conformance.check import BrokenError
-from sidecar.cli.conformance.view import CHAT, Answer, State
-from tests.cli.conformance.deaf import LIMIT_S, DeafView
+from sidecar.deployment.conformance import symptoms
+from sidecar.deployment.conformance.check import BrokenError
+from sidecar.deployment.conformance.view import CHAT, Answer, State
+from tests.deployment.conformance.deaf import LIMIT_S, DeafView
 
 
 class Closed(DeafView):

@@ -5,10 +5,17 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.conformance import target
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import Answer, View, codes, gauge, unmet_validations, verdict
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.conformance import target
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import (
+    Answer,
+    View,
+    codes,
+    gauge,
+    unmet_validations,
+    verdict,
+)
+from sidecar.terminal import CliError
 
 STATE = {
     "validations": [

@@ -1,6 +1,6 @@
 """A power loss on a watched disk keeps exactly what was flushed."""
 
-from sidecar.cli.conformance.watched_disk import WatchedDisk
+from sidecar.deployment.conformance.watched_disk import WatchedDisk
 
 
 def test_a_power_loss_cuts_each_file_to_its_size_at_the_latest_flush(tmp_path):

@@ -13,10 +13,10 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from sidecar.cli.demo import stay
-from sidecar.cli.demo.client import Client, Stream, _message, _read_event
-from sidecar.cli.demo.fleet import DemoFleet
-from sidecar.config import read
+from sidecar.deployment.demo import stay
+from sidecar.deployment.demo.client import Client, Stream, _message, _read_event
+from sidecar.deployment.demo.fleet import DemoFleet
+from sidecar.runtime.config import read
 
 DEMO_S = 300  # on a busy machine
 

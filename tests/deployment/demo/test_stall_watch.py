@@ -7,10 +7,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from sidecar.cli.demo import stall_watch
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.peer import Peer
-from tests.drills.harness.members import until
+from sidecar.deployment.demo import stall_watch
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.peer import Peer
+from tests.system.drills.harness.members import until
 
 
 @pytest.fixture

@@ -4,9 +4,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from sidecar.cli.demo.controls.actions import compare_with_upstream
-from sidecar.cli.demo.controls.channel import OperationError
-from sidecar.cli.demo.controls.story import Story
+from sidecar.deployment.demo.controls.actions import compare_with_upstream
+from sidecar.deployment.demo.controls.channel import OperationError
+from sidecar.deployment.demo.controls.story import Story
 
 
 def decision(at_ms, reason=None, path="/v1/chat/completions"):

@@ -5,8 +5,8 @@ import subprocess
 import pytest
 from redis.exceptions import TimeoutError as RedisTimeoutError
 
-from sidecar.cli.demo.verdict import BROKEN, HELD, TOO_BUSY, BrokenError, UnmetError, judge
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.demo.verdict import BROKEN, HELD, TOO_BUSY, BrokenError, UnmetError, judge
+from sidecar.terminal import CliError
 
 STALL, CALM = "the disk stalled", ""
 LATE = UnmetError("denied")

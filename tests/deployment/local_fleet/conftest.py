@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet
 
 TIMING = Timing(ttl=1500, skew=100, interval=200, publish=100, poll=50, timeout=150)
 

@@ -4,12 +4,12 @@ import contextlib
 
 import pytest
 
-from sidecar import clock
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.output.console import CliError
-from sidecar.config import check, read
 from sidecar.core.objects import trust
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.runtime.config import check, read
+from sidecar.runtime.host import clock
+from sidecar.terminal import CliError
 
 
 def test_the_configurations_fit_the_trust_document(fleet):

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.processes import Process
-from sidecar.cli.output.console import CliError
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.processes import Process
+from sidecar.terminal import CliError
 
 SAY = """
 import time

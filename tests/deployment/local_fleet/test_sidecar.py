@@ -1,7 +1,7 @@
 """A sidecar of a local fleet reports the ports that it chose."""
 
-from sidecar.cli.local_fleet import processes
-from sidecar.config import read
+from sidecar.deployment.local_fleet import processes
+from sidecar.runtime.config import read
 
 
 def test_urls_are_known_once_the_sidecar_listens(fleet):

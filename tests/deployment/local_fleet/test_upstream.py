@@ -13,7 +13,7 @@ MESSAGES: Any = [{"role": "user", "content": "hi"}]
 async def test_the_openai_client_gets_plain_and_streamed_answers(tmp_path: Path) -> None:
     seen = tmp_path / "seen"
     child = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "sidecar.cli.local_fleet.upstream", "--seen", seen,
+        sys.executable, "-m", "sidecar.deployment.local_fleet.upstream", "--seen", seen,
         stdout=asyncio.subprocess.PIPE,
     )  # fmt: skip
     try:

@@ -3,8 +3,8 @@
 import shutil
 
 from sidecar.cli.check import manifest_files
-from sidecar.cli.check.proxies.configurations import proxies
-from tests.paths import ROOT
+from sidecar.deployment.proxy_checks.configurations import proxies
+from tests.support.paths import ROOT
 
 EXAMPLES = ROOT / "deploy" / "proxies"
 

@@ -1,6 +1,6 @@
 import pytest
 
-from tests.cli.check.proxies.examples import check_example, check_files, expect, results
+from tests.deployment.proxy_checks.examples import check_example, check_files, expect, results
 
 FILE = "caddy/Caddyfile"
 BIND = "bind 0.0.0.0"

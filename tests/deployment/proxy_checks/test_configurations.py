@@ -5,9 +5,9 @@ import pytest
 import yaml
 
 from sidecar.cli.check import manifest_files
-from sidecar.cli.check.inventory import Document, Inventory
-from sidecar.cli.check.proxies.configurations import proxies
-from tests.cli.check.proxies.examples import EXAMPLES, check_files, edited, results
+from sidecar.deployment.inventory import Document, Inventory
+from sidecar.deployment.proxy_checks.configurations import proxies
+from tests.deployment.proxy_checks.examples import EXAMPLES, check_files, edited, results
 
 MESH = """\
 extensionProviders:

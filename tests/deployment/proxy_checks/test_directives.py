@@ -1,5 +1,5 @@
-from sidecar.cli.check.proxies.directives import parse_caddyfile, parse_nginx
-from sidecar.cli.check.proxies.documents import Text
+from sidecar.deployment.proxy_checks.directives import parse_caddyfile, parse_nginx
+from sidecar.deployment.proxy_checks.documents import Text
 
 
 def read(parse, content):

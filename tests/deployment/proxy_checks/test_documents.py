@@ -1,4 +1,4 @@
-from sidecar.cli.check.proxies.documents import Text, parse
+from sidecar.deployment.proxy_checks.documents import Text, parse
 
 
 def test_a_missing_value_has_the_line_of_its_section():

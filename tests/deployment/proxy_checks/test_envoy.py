@@ -4,7 +4,13 @@ import re
 import pytest
 import yaml
 
-from tests.cli.check.proxies.examples import check_example, check_files, edited, expect, results
+from tests.deployment.proxy_checks.examples import (
+    check_example,
+    check_files,
+    edited,
+    expect,
+    results,
+)
 
 HTTP, GRPC = "envoy/http.yaml", "envoy/grpc.yaml"
 OFF = "failure_mode_allow: false"

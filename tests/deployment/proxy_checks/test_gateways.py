@@ -1,6 +1,6 @@
 import pytest
 
-from tests.cli.check.proxies.examples import check_example, check_files, expect, results
+from tests.deployment.proxy_checks.examples import check_example, check_files, expect, results
 
 ROUTE = "gateway-api/route.yaml"
 LAST = "        - {name: chat, port: 8000}\n"

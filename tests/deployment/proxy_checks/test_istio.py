@@ -1,7 +1,13 @@
 import pytest
 import yaml
 
-from tests.cli.check.proxies.examples import check_example, check_files, edited, expect, results
+from tests.deployment.proxy_checks.examples import (
+    check_example,
+    check_files,
+    edited,
+    expect,
+    results,
+)
 
 MESH, POLICY = "istio/mesh.yaml", "istio/policy.yaml"
 OPEN = ("failOpen: false", "failOpen: true")

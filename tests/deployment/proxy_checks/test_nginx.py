@@ -1,6 +1,12 @@
 import pytest
 
-from tests.cli.check.proxies.examples import check_example, check_files, edited, expect, results
+from tests.deployment.proxy_checks.examples import (
+    check_example,
+    check_files,
+    edited,
+    expect,
+    results,
+)
 
 FILE = "nginx/nginx.conf"
 QUESTION = "internal;"

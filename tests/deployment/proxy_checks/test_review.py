@@ -1,6 +1,6 @@
 import pytest
 
-from sidecar.cli.check.proxies.review import Review, address_of, is_short
+from sidecar.deployment.proxy_checks.review import Review, address_of, is_short
 
 
 @pytest.mark.parametrize("duration", ["500ms", "0.5s", ".25s", "1", "500000000ns"])

@@ -5,7 +5,7 @@ import threading
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from sidecar.config.traffic import Address
+from sidecar.runtime.config.traffic import Address
 
 
 class _Handler(BaseHTTPRequestHandler):

@@ -7,15 +7,15 @@ from functools import cache
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.scaffold import policies, probe
-from sidecar.cli.scaffold.models import inquiry, model_list, route_text, servers
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.request.model_names import EXACT
 from sidecar.core.rules import routes
-from tests.cli.scaffold.scripted_service import cards, litellm, ollama, scripted_service
-from tests.paths import ROOT
+from sidecar.deployment.scaffold import policies, probe
+from sidecar.deployment.scaffold.models import inquiry, model_list, route_text, servers
+from sidecar.policy.manifests import loader
+from sidecar.runtime.config.traffic import Address
+from tests.deployment.scaffold.scripted_service import cards, litellm, ollama, scripted_service
+from tests.support.paths import ROOT
 
 
 @cache

@@ -7,13 +7,13 @@ from dataclasses import dataclass, field
 
 import grpc
 
-from sidecar.config.sections import Address
-from sidecar.ext_authz import grpc_server
-from sidecar.ext_authz.grpc_messages import CheckRequest, CheckResponse
-from sidecar.ext_authz.grpc_server import GrpcServer
-from sidecar.ext_authz.http_server import HttpServer
-from sidecar.proxy.server import make_context
-from tests.proxy.world import WAIT_S, Client, running
+from sidecar.gate.ext_authz import grpc_server
+from sidecar.gate.ext_authz.grpc_messages import CheckRequest, CheckResponse
+from sidecar.gate.ext_authz.grpc_server import GrpcServer
+from sidecar.gate.ext_authz.http_server import HttpServer
+from sidecar.gate.proxy.server import make_context
+from sidecar.runtime.config.sections import Address
+from tests.gate.proxy.world import WAIT_S, Client, running
 
 ADAPTERS = ("envoy-http", "envoy-grpc", "forwarded")
 JSON = ((b"content-type", b"application/json"),)

@@ -2,7 +2,7 @@
 
 import uvloop
 
-from tests.integration.conftest import forks, peers, service, shared_valkeys, world
+from tests.system.integration.conftest import forks, peers, service, shared_valkeys, world
 
 __all__ = ["forks", "peers", "service", "shared_valkeys", "world"]
 

@@ -5,22 +5,22 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.config.sections import Address
 from sidecar.core import canonical
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import audit_policy, policy, policy_body
-from sidecar.ext_authz import answer, check
 from sidecar.fence import check as fence_check
 from sidecar.fence.guard import PermitDeadline
-from sidecar.proxy.fence_signer import FenceSigner
-from tests.builders import make_epoch
-from tests.ext_authz.adapters import ADAPTERS, JSON, Request, answering
-from tests.proxy import world as worlds
-from tests.proxy.test_model import GOOD, HALTED, reading, republish, routes_with_model_header
-from tests.proxy.world import Ended, decision_id, made_policy
+from sidecar.gate.ext_authz import answer, check
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.runtime.config.sections import Address
+from tests.gate.ext_authz.adapters import ADAPTERS, JSON, Request, answering
+from tests.gate.proxy import world as worlds
+from tests.gate.proxy.test_model import GOOD, HALTED, reading, republish, routes_with_model_header
+from tests.gate.proxy.world import Ended, decision_id, made_policy
+from tests.support.builders import make_epoch
 
 KEY = bytes(range(32))
 FIRST = decision_id(0)
@@ -164,7 +164,7 @@ async def test_a_permit_that_cannot_be_recorded_is_a_denial(adapter):
     ],
 )
 async def test_an_internal_error_is_a_denial(adapter, monkeypatch, caplog, place, recorded):
-    monkeypatch.setattr(f"sidecar.ext_authz.{place}", lambda *_: 1 / 0)
+    monkeypatch.setattr(f"sidecar.gate.ext_authz.{place}", lambda *_: 1 / 0)
     async with answering() as servers:
         request = Request(target=b"/a b" if place == "check.RequestHead" else b"/a")
         assert (await servers.ask(adapter, request)).verdict == "EG906"

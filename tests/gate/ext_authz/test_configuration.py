@@ -4,12 +4,12 @@ import jsonschema
 import pytest
 import yaml
 
-from sidecar.config import handover, json_schema
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import Address, UnixAddress
-from sidecar.processes.system import fd_limit
-from tests.config.builders import SIDECAR, write
-from tests.config.test_check import refused, sidecar
+from sidecar.gate import fd_limit
+from sidecar.runtime.config import handover, json_schema
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import Address, UnixAddress
+from tests.runtime.config.builders import SIDECAR, write
+from tests.runtime.config.test_check import refused, sidecar
 
 INBOUND = '{inbound: "127.0.0.1:17001"}'
 ONLY_AUTHZ = SIDECAR.replace(INBOUND, '{authz: {http: "127.0.0.1:17003", grpc: "unix:g"}}')

@@ -4,13 +4,13 @@ import asyncio
 
 import pytest
 
-from sidecar.config.sections import UnixAddress
-from sidecar.ext_authz import check, grpc_server
-from sidecar.ext_authz.grpc_messages import CheckRequest, HealthCheckResponse
-from sidecar.ext_authz.grpc_server import GrpcServer
-from tests.ext_authz.adapters import JSON, Request, answering
-from tests.ext_authz.test_check import make_strict, read_models
-from tests.proxy.test_model import GOOD
+from sidecar.gate.ext_authz import check, grpc_server
+from sidecar.gate.ext_authz.grpc_messages import CheckRequest, HealthCheckResponse
+from sidecar.gate.ext_authz.grpc_server import GrpcServer
+from sidecar.runtime.config.sections import UnixAddress
+from tests.gate.ext_authz.adapters import JSON, Request, answering
+from tests.gate.ext_authz.test_check import make_strict, read_models
+from tests.gate.proxy.test_model import GOOD
 
 
 async def test_large_and_invalid_messages_are_answered():

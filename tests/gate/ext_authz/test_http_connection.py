@@ -3,10 +3,10 @@
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.ext_authz import check, http_connection
-from tests.ext_authz.adapters import JSON, Request, answering, read_reply
-from tests.ext_authz.test_check import make_strict, read_models
-from tests.proxy.test_model import GOOD
+from sidecar.gate.ext_authz import check, http_connection
+from tests.gate.ext_authz.adapters import JSON, Request, answering, read_reply
+from tests.gate.ext_authz.test_check import make_strict, read_models
+from tests.gate.proxy.test_model import GOOD
 
 FORWARDED = Request().forwarded()
 

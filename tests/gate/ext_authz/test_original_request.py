@@ -11,9 +11,9 @@ from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, policy_body
-from sidecar.ext_authz import original_request
-from tests.ext_authz.adapters import ADAPTERS, JSON, Request, answering
-from tests.proxy.test_model import GOOD, HALTED, OTHER, republish, routes_with_model_header
+from sidecar.gate.ext_authz import original_request
+from tests.gate.ext_authz.adapters import ADAPTERS, JSON, Request, answering
+from tests.gate.proxy.test_model import GOOD, HALTED, OTHER, republish, routes_with_model_header
 
 REQUESTS, SEED = 300, 16
 ORDINARY = [

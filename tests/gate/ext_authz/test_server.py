@@ -4,14 +4,14 @@ import asyncio
 
 import pytest
 
-from sidecar.ext_authz import check, server
-from tests.ext_authz.adapters import answering
-from tests.ext_authz.test_check import make_strict
+from sidecar.gate.ext_authz import check, server
+from tests.gate.ext_authz.adapters import answering
+from tests.gate.ext_authz.test_check import make_strict
 
 
 @pytest.mark.parametrize("adapter", ["envoy-http", "envoy-grpc"])
 async def test_closing_waits_for_an_answer_that_waits_for_the_disk(adapter, monkeypatch):
-    for module in (check.__name__, server.__name__, "sidecar.ext_authz.grpc_server"):
+    for module in (check.__name__, server.__name__, "sidecar.gate.ext_authz.grpc_server"):
         monkeypatch.setattr(f"{module}.DEADLINE_MS", 20_000)
     async with answering() as servers:
         recorder = servers.world.recorder

@@ -11,15 +11,15 @@ import pytest
 import yaml
 
 from sidecar.audit.read.query import Stats
-from sidecar.cli.local_fleet.fleet import run_command
 from sidecar.core import canonical
 from sidecar.core.log import record
-from sidecar.processes.data_plane import servers
-from sidecar.processes.start_error import StartError
-from tests.ext_authz.adapters import CHECK, Request, decode, read_reply
-from tests.integration.harness import HOST, LIMIT_S
-from tests.proxy.world import Client
-from tests.upgrade.releases import FIRST, released
+from sidecar.deployment.local_fleet.fleet import run_command
+from sidecar.gate import servers
+from sidecar.runtime.process.start_error import StartError
+from tests.campaigns.upgrade.releases import FIRST, released
+from tests.gate.ext_authz.adapters import CHECK, Request, decode, read_reply
+from tests.gate.proxy.world import Client
+from tests.system.integration.harness import HOST, LIMIT_S
 
 ANY = f"{HOST}:0"
 CHAT = Request(target=b"/v1/chat/completions")
@@ -180,7 +180,7 @@ async def test_a_taken_port_ends_the_start_and_is_named(world, protocol):
 
 
 def test_grpc_without_the_extra_says_what_to_install(monkeypatch):
-    monkeypatch.delitem(sys.modules, "sidecar.ext_authz.grpc_server")
+    monkeypatch.delitem(sys.modules, "sidecar.gate.ext_authz.grpc_server")
     monkeypatch.setitem(sys.modules, "grpc", None)
     with pytest.raises(StartError, match=r"extra `extauthz` is not installed; run: .*grpcio"):
         servers._import_grpc_server()

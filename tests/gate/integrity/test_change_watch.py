@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.integrity import change_watch
-from sidecar.integrity.change_watch import ChangeWatch
-from tests import mounted
+from sidecar.gate.integrity import change_watch
+from sidecar.gate.integrity.change_watch import ChangeWatch
+from tests.support import mounted
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has inotify")
 

@@ -7,13 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
 from sidecar.core.instant import BootNs
-from sidecar.integrity import code_lister
-from sidecar.integrity.change_watch import ChangeWatch
-from sidecar.integrity.code_lister import CodeLister
-from sidecar.integrity.file_digests import Tree
-from sidecar.integrity.measured_tree import MeasuredTree
+from sidecar.gate.integrity import code_lister
+from sidecar.gate.integrity.change_watch import ChangeWatch
+from sidecar.gate.integrity.code_lister import CodeLister
+from sidecar.gate.integrity.file_digests import Tree
+from sidecar.gate.integrity.measured_tree import MeasuredTree
+from sidecar.runtime.host import clock
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has inotify")
 
@@ -40,7 +40,7 @@ class Code(MeasuredTree):
 @pytest.fixture
 def code(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Code]:
     # Other tests mount file systems at any time. This file never has an event.
-    monkeypatch.setattr("sidecar.integrity.change_watch.MOUNTS", __file__)
+    monkeypatch.setattr("sidecar.gate.integrity.change_watch.MOUNTS", __file__)
     (tmp_path / "a.py").touch()
     made = Code(tmp_path)
     yield made

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 import sidecar
-from sidecar.integrity import file_digests
-from sidecar.integrity.file_digests import (
+from sidecar.gate.integrity import file_digests
+from sidecar.gate.integrity.file_digests import (
     SINGLE_FILE,
     SLICE_BYTES,
     Tree,

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
-from sidecar.integrity.file_digests import SINGLE_FILE, Tree
-from sidecar.integrity.measured_tree import TICK_MS, MeasuredTree
+from sidecar.gate.integrity.file_digests import SINGLE_FILE, Tree
+from sidecar.gate.integrity.measured_tree import TICK_MS, MeasuredTree
 
 LATER_MS = 10 * TICK_MS
 

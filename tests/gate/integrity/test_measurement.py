@@ -12,12 +12,12 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import clock
 from sidecar.core.follower.runtime_integrity import Measurement
 from sidecar.core.instant import BootNs, Now, WallMs
-from sidecar.integrity import file_digests, measurement
-from sidecar.integrity.file_digests import SLICE_BYTES, Stamp, Tree
-from sidecar.integrity.measurement import CODE, CONFIG, MeasurementPlan, Measurer, Progress
+from sidecar.gate.integrity import file_digests, measurement
+from sidecar.gate.integrity.file_digests import SLICE_BYTES, Stamp, Tree
+from sidecar.gate.integrity.measurement import CODE, CONFIG, MeasurementPlan, Measurer, Progress
+from sidecar.runtime.host import clock
 
 LIMIT_S = 60.0
 IN_EFFECT = "c" * 64

@@ -10,18 +10,18 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
-from sidecar.config import fingerprint
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import Audit
 from sidecar.core.decision.gate import Gate
-from sidecar.processes.parts import audit_log
-from sidecar.processes.parts.audit_log import AuditLog, Keys
-from sidecar.processes.parts.integrity import IntegrityReporter
-from sidecar.signer import FileSigner
-from sidecar.telemetry import logs
-from sidecar.telemetry.metrics import Metrics
-from tests.config import builders as config_builders
+from sidecar.gate.integrity.reporter import IntegrityReporter
+from sidecar.gate.recording import audit_log
+from sidecar.gate.recording.audit_log import AuditLog, Keys
+from sidecar.runtime.config import fingerprint
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import Audit
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.metrics import Metrics
+from tests.runtime.config import builders as config_builders
 
 LIMIT_S = 60.0
 TEXT = (

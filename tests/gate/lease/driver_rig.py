@@ -7,7 +7,6 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.follower.events import (
@@ -22,8 +21,9 @@ from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync.follower_driver import FollowerDriver
-from tests import builders
+from sidecar.gate.lease.follower_driver import FollowerDriver
+from sidecar.runtime.host import clock
+from tests.support import builders
 
 PEERS = (PeerId("a"), PeerId("b"), PeerId("c"))
 

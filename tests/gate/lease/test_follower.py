@@ -6,21 +6,21 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from sidecar import clock
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import SidecarConfig
 from sidecar.core.decision.gate import Gate
 from sidecar.core.follower.events import LocalStatus
 from sidecar.core.objects import trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import follower
-from sidecar.processes.trust_file import TrustFileWatch
-from sidecar.sync.follower_driver import FollowerDriver
-from sidecar.sync.marks_file import MarksStore
-from sidecar.telemetry import logs
-from tests import builders
-from tests.config import builders as config_builders
+from sidecar.gate.lease import follower
+from sidecar.gate.lease.follower_driver import FollowerDriver
+from sidecar.gate.lease.marks_file import MarksStore
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import SidecarConfig
+from sidecar.runtime.host import clock
+from sidecar.runtime.process.trust_file import TrustFileWatch
+from sidecar.runtime.telemetry import logs
+from tests.runtime.config import builders as config_builders
+from tests.support import builders
 
 TRUST = trust.parse(builders.trust_bytes(issued_at=1, expires=2**50), clock.now().wall)
 MARKS = high_water_marks.Marks(

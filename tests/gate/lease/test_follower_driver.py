@@ -9,7 +9,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar import clock
 from sidecar.core.follower.events import (
     LocalStatus,
     Measured,
@@ -22,10 +21,11 @@ from sidecar.core.objects import report
 from sidecar.core.objects.epoch import NO_DEMANDS, Telemetry
 from sidecar.core.peers import high_water_marks, redis_keys
 from sidecar.core.reason import Reason
-from sidecar.sync.follower_driver import FollowerDriver
-from tests import builders, covering
-from tests.sync import driver_rig
-from tests.sync.driver_rig import PEERS, Rig
+from sidecar.gate.lease.follower_driver import FollowerDriver
+from sidecar.runtime.host import clock
+from tests.gate.lease import driver_rig
+from tests.gate.lease.driver_rig import PEERS, Rig
+from tests.support import builders, covering
 
 rig = driver_rig.rig
 

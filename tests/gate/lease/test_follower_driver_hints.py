@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from sidecar import clock
 from sidecar.core.reason import Reason
-from sidecar.sync import follower_driver
-from tests import builders
-from tests.sync import driver_rig
-from tests.sync.driver_rig import PEERS, Rig
+from sidecar.gate.lease import follower_driver
+from sidecar.runtime.host import clock
+from tests.gate.lease import driver_rig
+from tests.gate.lease.driver_rig import PEERS, Rig
+from tests.support import builders
 
 rig = driver_rig.rig
 

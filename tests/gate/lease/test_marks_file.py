@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import atomic_file
-from sidecar.sync.marks_file import MarksStore, MarksWriter
-from tests import mounted
+from sidecar.gate.lease.marks_file import MarksStore, MarksWriter
+from sidecar.runtime.host import atomic_file
+from tests.support import mounted
 
 
 def test_a_missing_file_means_a_first_start(tmp_path: Path) -> None:

@@ -8,10 +8,10 @@ from sidecar.authority.fleet import FleetReader
 from sidecar.core.follower.events import LocalStatus
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import NO_HALTS
-from sidecar.processes.reporting import without_follower
-from sidecar.sync.redis_client import Peer
-from tests import builders, covering
-from tests.valkey import ValkeyServer
+from sidecar.gate.lease import without_follower
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support import builders, covering
+from tests.support.valkey import ValkeyServer
 
 
 @pytest.mark.redis

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Callable
 
-from tests.compiled import LOOPS
+from tests.support.compiled import LOOPS
 
 
 def pytest_asyncio_loop_factories() -> dict[str, Callable[[], asyncio.AbstractEventLoop]]:

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.upstream.connection import UpstreamConnection
-from sidecar.proxy.upstream.pool import UpstreamPool
-from tests.proxy.world import Client, World, request
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from sidecar.gate.proxy.upstream.pool import UpstreamPool
+from tests.gate.proxy.world import Client, World, request
 
 
 async def open_upstream(world: World) -> tuple[UpstreamPool, Address, UpstreamConnection]:

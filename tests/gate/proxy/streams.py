@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.proxy.world import Client, Received, World, request
+from tests.gate.proxy.world import Client, Received, World, request
 
 CHAT = request(body=b'{"model": "m"}')
 STREAM_HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\n\r\n"

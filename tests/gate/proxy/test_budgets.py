@@ -12,8 +12,8 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.reason import Reason
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, policy_body
-from tests.builders import make_epoch, make_trust
-from tests.proxy.world import World, made_policy, request, running
+from tests.gate.proxy.world import World, made_policy, request, running
+from tests.support.builders import make_epoch, make_trust
 
 BUDGETS = policy_body.BudgetsBody(models=("small",))
 JSON = "Content-Type: application/json\r\n"

@@ -1,6 +1,6 @@
 """The limit for client connections."""
 
-from sidecar.proxy.connection_limit import DENIALS_MAX, EVICTIONS_MAX, Admission, Connections
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX, EVICTIONS_MAX, Admission, Connections
 
 
 class FakeConnection:

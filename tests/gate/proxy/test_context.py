@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from sidecar.core.decision.snapshot import CLOSED
-from sidecar.proxy.context import SnapshotHeaders
-from tests.proxy.world import running
+from sidecar.gate.proxy.context import SnapshotHeaders
+from tests.gate.proxy.world import running
 
 
 async def test_headers_are_made_once_for_each_snapshot() -> None:

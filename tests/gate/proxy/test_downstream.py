@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.http.requests import ROWS
-from tests.proxy.world import OK, WAIT_S, Received, World, request, running
+from tests.gate.proxy.world import OK, WAIT_S, Received, World, request, running
+from tests.system.http.requests import ROWS
 
 GOOD = request(body=b"abc")
 

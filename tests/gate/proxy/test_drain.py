@@ -4,8 +4,8 @@ import asyncio
 
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.reason import Reason
-from tests.proxy.streams import streaming
-from tests.proxy.world import DRAIN_MS, HOUR_MS, Client, World, request, running
+from tests.gate.proxy.streams import streaming
+from tests.gate.proxy.world import DRAIN_MS, HOUR_MS, Client, World, request, running
 
 DRAINED = request(target="/drain", body=b"{}")
 

@@ -15,12 +15,12 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy import DENY_ALL
-from sidecar.proxy.upstream.connection import UpstreamConnection
-from tests.builders import make_epoch, make_trust
-from tests.compiled import replaces_a_method
-from tests.proxy.streams import CHAT, STREAM_HEAD, streaming
-from tests.proxy.test_model import republish
-from tests.proxy.world import HOUR_MS, OK, Received, World, decision_id, request, running
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from tests.gate.proxy.streams import CHAT, STREAM_HEAD, streaming
+from tests.gate.proxy.test_model import republish
+from tests.gate.proxy.world import HOUR_MS, OK, Received, World, decision_id, request, running
+from tests.support.builders import make_epoch, make_trust
+from tests.support.compiled import replaces_a_method
 
 TO_JSON = b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nTransfer-Encoding: chunked\r\n\r\n"
 

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.proxy.streams import CHAT, STREAM_HEAD, streaming
-from tests.proxy.world import Received, request, running
+from tests.gate.proxy.streams import CHAT, STREAM_HEAD, streaming
+from tests.gate.proxy.world import Received, request, running
 
 
 async def test_an_event_stream_cut_at_shutdown_ends_with_an_event_that_says_why() -> None:

@@ -9,10 +9,10 @@ from sidecar.core.decision.gate import Denial, Permit
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy import Policy
-from tests import clauses
-from tests.builders import make_epoch, make_trust
-from tests.proxy.streams import CHAT
-from tests.proxy.world import World, made_policy, request, running
+from tests.gate.proxy.streams import CHAT
+from tests.gate.proxy.world import World, made_policy, request, running
+from tests.support import clauses
+from tests.support.builders import make_epoch, make_trust
 
 SMALL: list[Json] = [
     {

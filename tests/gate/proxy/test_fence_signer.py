@@ -9,9 +9,9 @@ from sidecar.core.lease.lease import Lease
 from sidecar.core.lease.quorum import PeerId
 from sidecar.fence import check
 from sidecar.fence.check import Clocks
-from sidecar.proxy import fence_signer
-from sidecar.proxy.fence_signer import FenceSigner
-from tests.proxy.world import BEAT, EPOCH, ODD_PATHS, World, decision_id, request, running
+from sidecar.gate.proxy import fence_signer
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from tests.gate.proxy.world import BEAT, EPOCH, ODD_PATHS, World, decision_id, request, running
 
 KEY = bytes(range(32))
 IN_TIME = Clocks(boot_ms=0, wall_ms=0)

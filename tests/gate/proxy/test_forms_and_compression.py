@@ -26,12 +26,12 @@ from sidecar.core.request.source_body import ModelBody, SourceBody
 from sidecar.core.rules import policy
 from tests.core.request.body.test_decompression import COMPRESS, MIB, streamed
 from tests.core.request.body.test_form_fields import TYPE, file, form, part
-from tests.ext_authz.adapters import ADAPTERS, Request, answering
-from tests.fuzz import forms
-from tests.programs import require
-from tests.proxy.test_large_model import buffering
-from tests.proxy.test_model import GOOD, HALTED, JSON, chunked, models, republish
-from tests.proxy.world import made_policy, request
+from tests.gate.ext_authz.adapters import ADAPTERS, Request, answering
+from tests.gate.proxy.test_large_model import buffering
+from tests.gate.proxy.test_model import GOOD, HALTED, JSON, chunked, models, republish
+from tests.gate.proxy.world import made_policy, request
+from tests.support.programs import require
+from tests.system.fuzz import forms
 
 FORM = f"Content-Type: {TYPE.decode()}\r\n"
 AUDIO = random.Random(1).randbytes(300_000)

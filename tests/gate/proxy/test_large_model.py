@@ -13,9 +13,9 @@ import pytest
 
 from sidecar.core.decision.gate import Permit
 from sidecar.core.reason import Reason
-from sidecar.proxy import request_body_files
-from tests.proxy.test_model import EXPECT, JSON, chunked, models, reading_models, republish
-from tests.proxy.world import World, request
+from sidecar.gate.proxy import request_body_files
+from tests.gate.proxy.test_model import EXPECT, JSON, chunked, models, reading_models, republish
+from tests.gate.proxy.world import World, request
 
 Framing = Callable[[bytes], bytes]
 KIB, MIB = 1024, 1024 * 1024

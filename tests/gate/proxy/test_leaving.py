@@ -7,9 +7,9 @@ import socket
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.proxy.kept import served_client
-from tests.proxy.streams import CHAT, streaming
-from tests.proxy.world import OK, Received, World, request, running
+from tests.gate.proxy.kept import served_client
+from tests.gate.proxy.streams import CHAT, streaming
+from tests.gate.proxy.world import OK, Received, World, request, running
 
 BIG = b"x" * 24_000_000  # more than the kernel buffers for an upstream that reads nothing
 

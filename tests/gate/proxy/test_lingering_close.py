@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager, suppress
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.proxy.connection_limit import DENIALS_MAX
-from tests.proxy.world import WAIT_S, Client, Received, World, request, running
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX
+from tests.gate.proxy.world import WAIT_S, Client, Received, World, request, running
 
 UNREAD_MS = 10_000
 BUFFER_BYTES = 64 * 1024

@@ -9,12 +9,12 @@ from typing import cast
 
 import pytest
 
-from sidecar.config.sections import Address, Proxy, UnixAddress
 from sidecar.core.reason import Reason
 from sidecar.core.rules.routes import UpstreamAddress
-from sidecar.proxy.listener import Inbound, Listener, original_destination
-from sidecar.telemetry.sockets import open_sockets
-from tests.proxy.world import Received, request, running
+from sidecar.gate.proxy.listener import Inbound, Listener, original_destination
+from sidecar.runtime.config.sections import Address, Proxy, UnixAddress
+from sidecar.runtime.process.sockets import open_sockets
+from tests.gate.proxy.world import Received, request, running
 
 HERE = Address("127.0.0.1", 0)
 SERVICE = UpstreamAddress("local", "127.0.0.1", 8000)

@@ -8,11 +8,11 @@ from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.instant import BootNs, Now, WallMs
 from sidecar.core.reason import Reason
-from sidecar.proxy import local_reply
-from sidecar.proxy.error_forms.failure import Failure, describe
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, encode_body
-from sidecar.proxy.local_reply import encode_last_event, retry_after_s
-from tests.proxy.world import EPOCH
+from sidecar.gate.proxy import local_reply
+from sidecar.gate.proxy.error_forms.failure import Failure, describe
+from sidecar.gate.proxy.error_forms.forms import UNKNOWN_CALLER, encode_body
+from sidecar.gate.proxy.local_reply import encode_last_event, retry_after_s
+from tests.gate.proxy.world import EPOCH
 
 NOW = Now(BootNs(0), WallMs(1_800_000_000_000))
 SEEN = Snapshot(epoch=EPOCH, no_lease_reason=Reason.LEASE_EXPIRED, faults=(Reason.QUORUM_LOST,))

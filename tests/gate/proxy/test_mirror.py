@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.config import check
-from sidecar.config.traffic import Address, Limits
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules.policy_body import ParentBody
-from sidecar.proxy.mirror import MirrorParser
-from tests.builders import make_epoch
-from tests.proxy.world import TRUST, decision_id, made_policy, request, running
+from sidecar.gate.proxy.mirror import MirrorParser
+from sidecar.runtime.config import check
+from sidecar.runtime.config.traffic import Address, Limits
+from tests.gate.proxy.world import TRUST, decision_id, made_policy, request, running
+from tests.support.builders import make_epoch
 
 
 @asynccontextmanager

@@ -15,8 +15,8 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import Policy
-from tests import clauses
-from tests.proxy.world import Client, Received, World, made_policy, request, running
+from tests.gate.proxy.world import Client, Received, World, made_policy, request, running
+from tests.support import clauses
 
 MAX_BYTES = 1024
 JSON = "Content-Type: application/json\r\n"

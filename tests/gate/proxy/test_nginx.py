@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.proxy.streams import CHAT, STREAM_HEAD
-from tests.proxy.world import WAIT_S, Client, Received, World, running
+from tests.gate.proxy.streams import CHAT, STREAM_HEAD
+from tests.gate.proxy.world import WAIT_S, Client, Received, World, running
 
 NGINX = shutil.which("nginx") or "/usr/sbin/nginx"
 pytestmark = pytest.mark.skipif(not Path(NGINX).exists(), reason="needs nginx")

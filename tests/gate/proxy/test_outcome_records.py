@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.proxy.streams import CHAT, streaming
-from tests.proxy.world import HOUR_MS, Received, World, decision_id, request, running
+from tests.gate.proxy.streams import CHAT, streaming
+from tests.gate.proxy.world import HOUR_MS, Received, World, decision_id, request, running
 
 
 async def last(world: World) -> tuple[str, Reason | None, bool, int]:

@@ -12,7 +12,7 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import NO_CLAIM, UNCHECKED, DecisionTokens, ParentClaim
 from sidecar.core.rules.policy_body import ParentBody
-from tests.proxy.world import Received, World, decision_id, made_policy, request, running
+from tests.gate.proxy.world import Received, World, decision_id, made_policy, request, running
 
 TOKENS = DecisionTokens([bytes(range(32))], 1000)
 PARENT = "fedcba9876543210-3"

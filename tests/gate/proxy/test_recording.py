@@ -11,8 +11,8 @@ from sidecar.core import canonical
 from sidecar.core.reason import Reason
 from sidecar.core.rules import audit_policy, policy
 from sidecar.core.rules.profile import BASELINE
-from tests.proxy.streams import CHAT
-from tests.proxy.world import Client, Received, World, answer_ok, made_policy, request, running
+from tests.gate.proxy.streams import CHAT
+from tests.gate.proxy.world import Client, Received, World, answer_ok, made_policy, request, running
 
 EXEMPT = ("exempt", None, 200)
 RECEIPT = b"epochgate/test/pod-1 0 bGVhZg=="

@@ -8,8 +8,8 @@ from collections.abc import Callable
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.proxy.kept import served_client, upstream_socket
-from tests.proxy.world import HOUR_MS, OK, Received, World, decision_id, request, running
+from tests.gate.proxy.kept import served_client, upstream_socket
+from tests.gate.proxy.world import HOUR_MS, OK, Received, World, decision_id, request, running
 
 GET, HEAD = request("GET"), request("HEAD")
 POST = request(body=b"{}")

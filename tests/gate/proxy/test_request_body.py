@@ -11,10 +11,10 @@ from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request import sources
 from sidecar.core.request.head import Header, RequestHead
 from sidecar.core.request.source_body import ModelBody
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.request_body import TURN_BYTES, RequestBody
-from sidecar.proxy.request_body_files import QUEUE_BYTES, BodyFiles, NoSpace
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.request_body import TURN_BYTES, RequestBody
+from sidecar.gate.proxy.request_body_files import QUEUE_BYTES, BodyFiles, NoSpace
 
 BOUNDS = BodyLimits(64, 4096)
 HEAD = RequestHead(b"POST", b"/x", b"/x", ((b"content-type", b"application/json"),))

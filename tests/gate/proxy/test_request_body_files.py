@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config import sections
-from sidecar.proxy import request_body_files
-from sidecar.proxy.request_body_files import (
+from sidecar.gate.proxy import request_body_files
+from sidecar.gate.proxy.request_body_files import (
     QUEUE_BYTES,
     WRITE_BYTES,
     BodyFiles,
     NoSpace,
     WaitingBody,
 )
+from sidecar.runtime.config import sections
 
 MIB = 1024 * 1024
 

@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError
 from sidecar.core.request.head import RequestHead
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import ResponseParser
-from sidecar.proxy.response import Response
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.gate.proxy.response import Response
+from sidecar.runtime.config.sections import Limits
 
 SHELL = ResponseParser(Limits())
 WHOLE = (

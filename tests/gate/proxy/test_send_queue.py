@@ -13,10 +13,10 @@ import pytest
 
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
-from sidecar.proxy import send_queue
-from sidecar.proxy.upstream import pool
-from tests.proxy.websocket import tunnels
-from tests.proxy.world import DRAIN_MS, HOUR_MS, OK, WAIT_S, made_routes, request, running
+from sidecar.gate.proxy import send_queue
+from sidecar.gate.proxy.upstream import pool
+from tests.gate.proxy.websocket import tunnels
+from tests.gate.proxy.world import DRAIN_MS, HOUR_MS, OK, WAIT_S, made_routes, request, running
 
 BUFFER_BYTES = 4096
 HELD_MAX = 4 * BUFFER_BYTES  # the kernel doubles the size, and may exceed it by a packet

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.proxy.world import HOUR_MS, OK, Received, request, running
+from tests.gate.proxy.world import HOUR_MS, OK, Received, request, running
 
 
 async def test_a_stopping_server_finishes_running_exchanges_and_accepts_no_connections() -> None:

@@ -9,12 +9,12 @@ from dataclasses import replace
 
 import pytest
 
-from tests.paths import ROOT
-from tests.proxy.world import Client, RealClock, World, made_routes, request, running
+from tests.gate.proxy.world import Client, RealClock, World, made_routes, request, running
+from tests.support.paths import ROOT
 
-UVICORN = ("uvicorn", "tests.proxy.services:asgi", "--log-level", "warning", "--fd")
-GUNICORN = ("gunicorn", "tests.proxy.services:wsgi", "--workers", "1", "--bind")
-ONE_BY_ONE = ("tests.proxy.services",)
+UVICORN = ("uvicorn", "tests.gate.proxy.services:asgi", "--log-level", "warning", "--fd")
+GUNICORN = ("gunicorn", "tests.gate.proxy.services:wsgi", "--workers", "1", "--bind")
+ONE_BY_ONE = ("tests.gate.proxy.services",)
 GET, POST = request("GET"), request(body=b"{}")
 
 

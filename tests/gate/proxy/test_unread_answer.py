@@ -5,7 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from sidecar.core.reason import Reason
-from tests.proxy.world import Client, Received, World, decision_id, request, running
+from tests.gate.proxy.world import Client, Received, World, decision_id, request, running
 
 HEAD = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
 # So small that several of them fit between the low and the high limit of the buffer.

@@ -8,8 +8,17 @@ from dataclasses import replace
 from typing import Any
 
 from sidecar.core.reason import Reason
-from sidecar.proxy.upstream.connection import UpstreamConnection
-from tests.proxy.world import HOUR_MS, OK, Client, World, decision_id, made_routes, request, running
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from tests.gate.proxy.world import (
+    HOUR_MS,
+    OK,
+    Client,
+    World,
+    decision_id,
+    made_routes,
+    request,
+    running,
+)
 
 BODY = b"x" * 60_000  # several times the size of the small buffers below
 EXPIRED = Reason.LEASE_EXPIRED

@@ -9,8 +9,6 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
-from sidecar import clock
-from sidecar.config import sections
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Denial, Gate, Permit
 from sidecar.core.decision.snapshot import Hold, HoldKind, Snapshot
@@ -22,9 +20,11 @@ from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.rules import policy, routes
-from sidecar.proxy.fence_signer import FenceSigner
-from sidecar.proxy.server import Server
-from tests.builders import make_beat, make_epoch, make_trust
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.gate.proxy.server import Server
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock
+from tests.support.builders import make_beat, make_epoch, make_trust
 
 TRUST = make_trust()
 EPOCH = make_epoch(TRUST)

@@ -9,13 +9,11 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from sidecar import clock
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import verifier
 from sidecar.audit.sinks import cursor
 from sidecar.audit.sinks.cursor import Cursor
 from sidecar.cli.cluster.release import DIGEST_KEY
-from sidecar.config.sections import Audit, Sink, WitnessAddress
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import BootNs, Now, WallMs
@@ -23,13 +21,15 @@ from sidecar.core.lease.lease import Lease
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import Reason
 from sidecar.core.rules import audit_policy
-from sidecar.processes.parts import audit_log
-from sidecar.processes.parts.audit_log import AuditLog, Keys
-from sidecar.processes.start_error import StartError
-from sidecar.signer import FileSigner
-from sidecar.telemetry import logs
-from tests import builders
-from tests.paths import ROOT
+from sidecar.gate.recording import audit_log
+from sidecar.gate.recording.audit_log import AuditLog, Keys
+from sidecar.runtime.config.sections import Audit, Sink, WitnessAddress
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
+from tests.support import builders
+from tests.support.paths import ROOT
 
 KEY = FileSigner(b"k" * 32)
 ORIGIN = "epochgate/test/chat-worker-0"

@@ -11,7 +11,6 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.instant import WallMs
@@ -19,13 +18,14 @@ from sidecar.core.log import cosignature
 from sidecar.core.log.cosignature import WitnessPolicy
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import cosignatures
-from sidecar.processes.parts.cosignatures import CosignatureCollector
-from sidecar.sync.witness_client import WitnessClient, open_session
-from sidecar.telemetry import logs
-from tests import builders, witnesses
+from sidecar.gate.recording import cosignatures
+from sidecar.gate.recording.cosignatures import CosignatureCollector
+from sidecar.runtime.host import clock
+from sidecar.runtime.sync.witness_client import WitnessClient, open_session
+from sidecar.runtime.telemetry import logs
 from tests.audit.journals import KEY, ORIGIN, SIGNER, make_journal, write_checkpoint
-from tests.witnesses import RunningWitness
+from tests.support import builders, witnesses
+from tests.support.witnesses import RunningWitness
 
 KEYS = [key.public for key in builders.signers(Role.WITNESS, 3)]
 

@@ -10,20 +10,20 @@ import pytest
 
 from sidecar.audit.format import checkpoints
 from sidecar.audit.news import News
-from sidecar.config.sections import PeerAddress
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import peer_checkpoints
-from sidecar.processes.parts.peer_checkpoints import PeerCheckpoints
-from sidecar.signer import FileSigner
-from sidecar.sync.redis_client import Peer
-from sidecar.telemetry import logs
+from sidecar.gate.recording import peer_checkpoints
+from sidecar.gate.recording.peer_checkpoints import PeerCheckpoints
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host.signer import FileSigner
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.telemetry import logs
 from tests.audit.journals import ORIGIN, SIGNER, make_journal, make_pruned
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -14,25 +14,25 @@ from typing import Any
 import pytest
 from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsServiceResponse
 
-from sidecar import clock, credentials
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.sinks import shipper
-from sidecar.config import sections
-from sidecar.config.read import read_sidecar
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.instant import Now, WallMs
 from sidecar.core.reason import Reason
-from sidecar.processes.parts import sinks
-from sidecar.processes.parts.sinks import HOLD_OWNER, Sinks, open_sinks
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
-from tests import builders as world
+from sidecar.gate.recording import sinks
+from sidecar.gate.recording.sinks import HOLD_OWNER, Sinks, open_sinks
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.host import clock, credentials
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
 from tests.audit.journals import ORIGIN, SIGNER, make_journal, write_checkpoint
 from tests.audit.sinks.conftest import receiver
 from tests.audit.sinks.parts import Receiver, settings
-from tests.config import builders
-from tests.tls import Authority
+from tests.runtime.config import builders
+from tests.support import builders as world
+from tests.support.tls import Authority
 
 __all__ = ["receiver"]
 

@@ -1,13 +1,13 @@
-"""What a sidecar adds to its reports. `tests/integration/test_fleet_view.py` has the real holds."""
+"""What a sidecar adds to its reports. `tests/system/integration/test_fleet_view.py` has the real holds."""
 
-from sidecar.config.sections import Sync
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import Hold, HoldKind
 from sidecar.core.reason import Reason
-from sidecar.processes.reporting.gate_report import GateReport, WorkerFaults
-from tests.builders import now
-from tests.telemetry.test_observer import World
+from sidecar.gate.status.gate_report import GateReport, WorkerFaults
+from sidecar.runtime.config.sections import Sync
+from tests.runtime.telemetry.test_observer import World
+from tests.support.builders import now
 
 
 def no_details():

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 from sidecar.core.decision.report_counters import Traffic
 from sidecar.core.decision.snapshot import CLOSED
-from sidecar.processes.reporting.recent_traffic import RecentTraffic
-from tests import builders
-from tests.builders import now
+from sidecar.gate.status.recent_traffic import RecentTraffic
+from tests.support import builders
+from tests.support.builders import now
 
 
 def test_denials_of_more_than_a_minute_ago_do_not_count() -> None:

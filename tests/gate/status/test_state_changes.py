@@ -6,7 +6,6 @@ from typing import Any
 
 import msgspec
 
-from sidecar import clock
 from sidecar.core import canonical, envelope
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
@@ -24,13 +23,14 @@ from sidecar.core.objects.epoch import MAX_BYTES
 from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.reason import Reason
 from sidecar.core.rules import audit_policy, policy
-from sidecar.processes.parts.state_changes import (
+from sidecar.gate.status.state_changes import (
     ENVELOPE_MAX_BYTES,
     StateChangeWatcher,
     check_after_s,
 )
-from tests import builders
-from tests.orders import TRUST, clear_of, compacted, drill
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.orders import TRUST, clear_of, compacted, drill
 
 
 class Recorder:

@@ -1,6 +1,6 @@
 """The status port of a sidecar, with unusual and hostile clients on real sockets.
 
-`tests/telemetry/test_status_port.py` has the ordinary requests.
+`tests/runtime/telemetry/test_status_port.py` has the ordinary requests.
 """
 
 import asyncio
@@ -8,11 +8,11 @@ import socket
 
 import pytest
 
-from sidecar.processes.reporting import status_server
-from sidecar.processes.reporting.status_server import StatusServer
-from sidecar.proxy.http1 import answering_connection
-from sidecar.telemetry.series import INVALID_REQUESTS
-from sidecar.telemetry.status_port import Response
+from sidecar.gate.proxy.http1 import answering_connection
+from sidecar.gate.status import status_server
+from sidecar.gate.status.status_server import StatusServer
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS
+from sidecar.runtime.telemetry.status_port import Response
 
 LIVEZ = b"GET /livez HTTP/1.1\r\nHost: a\r\n\r\n"
 LARGE = b"GET /large HTTP/1.1\r\nHost: a\r\n\r\n"

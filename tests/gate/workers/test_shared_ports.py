@@ -1,8 +1,8 @@
 """The sockets that a sidecar opens for its workers."""
 
-from sidecar.processes.data_plane.servers import AUTHZ_HTTP, INBOUND
-from sidecar.processes.data_plane.shared_ports import SharedPorts
-from tests.config.test_check import sidecar
+from sidecar.gate.servers import AUTHZ_HTTP, INBOUND
+from sidecar.gate.workers.shared_ports import SharedPorts
+from tests.runtime.config.test_check import sidecar
 
 
 def test_the_authz_socket_stays_open_when_the_inbound_one_is_closed(tmp_path):

@@ -18,21 +18,21 @@ import pytest
 import yaml
 from aiohttp import web
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set, verifier
-from sidecar.config.read import read_sidecar
 from sidecar.core import canonical
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.snapshot import CLOSED
 from sidecar.core.request.parent_decision import DecisionTokens
-from sidecar.processes import sidecar_with_workers as workers
-from sidecar.processes.sidecar_with_workers import WorkerPool
-from sidecar.processes.system.cpu_count import CpuLimits
-from sidecar.proxy.fence_signer import FenceSigner
-from tests import builders
-from tests.config import builders as config_builders
-from tests.integration.harness import HOST, LIMIT_S, TTL_MS, World
+from sidecar.gate.proxy.fence_signer import FenceSigner
+from sidecar.gate.workers import sidecar_with_workers as workers
+from sidecar.gate.workers.sidecar_with_workers import WorkerPool
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.host import clock
+from sidecar.runtime.process.cpu_count import CpuLimits
+from tests.runtime.config import builders as config_builders
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S, TTL_MS, World
 
 pytestmark = pytest.mark.sidecar(workers=2)
 

@@ -9,12 +9,12 @@ from dataclasses import dataclass, replace
 
 import pytest
 
-from sidecar import shared_memory
 from sidecar.core.decision import snapshot_codec
 from sidecar.core.decision.gate import Gate
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
-from sidecar.processes.worker import EXIT_UNAVAILABLE, SnapshotReceiver, main
-from sidecar.telemetry import logs
+from sidecar.gate.workers.worker import EXIT_UNAVAILABLE, SnapshotReceiver, main
+from sidecar.runtime.host import shared_memory
+from sidecar.runtime.telemetry import logs
 from tests.core.decision.test_snapshot_codec import OPEN
 
 LIMIT_S = 10

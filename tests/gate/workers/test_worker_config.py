@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config.read import read_sidecar
-from sidecar.processes import worker_config
-from sidecar.processes.worker_config import WorkerConfig
-from tests.config import builders
+from sidecar.gate.workers import worker_config
+from sidecar.gate.workers.worker_config import WorkerConfig
+from sidecar.runtime.config.read import read_sidecar
+from tests.runtime.config import builders
 
 SECRET = "hunter2"
 

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.processes import worker_supervisor
-from sidecar.processes.worker_config import WorkerConfig
-from sidecar.processes.worker_supervisor import WorkerSupervisor
-from sidecar.telemetry import logs
+from sidecar.gate.workers import worker_supervisor
+from sidecar.gate.workers.worker_config import WorkerConfig
+from sidecar.gate.workers.worker_supervisor import WorkerSupervisor
+from sidecar.runtime.telemetry import logs
 
 LIMIT_S = 20
 
@@ -127,7 +127,7 @@ def test_a_package_in_the_working_directory_is_not_imported(
         capture_output=True,
         check=False,
     )
-    assert done.stdout == b"sidecar.processes.worker\n", done.stderr
+    assert done.stdout == b"sidecar.gate.workers.worker\n", done.stderr
 
 
 def test_notifying_a_busy_worker_does_not_block() -> None:

@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from sidecar.agent import grpc_health
+from sidecar.kubernetes.agent import grpc_health
 
 SERVING = b"\0\0\0\0\2\x08\1"
 

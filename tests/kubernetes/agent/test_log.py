@@ -3,8 +3,8 @@
 import json
 from datetime import UTC, datetime
 
-from sidecar import clock
-from sidecar.agent import log
+from sidecar.kubernetes.agent import log
+from sidecar.runtime.host import clock
 
 
 def test_a_line_is_json_with_the_time_and_without_control_characters(capsys):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.agent import probe_list
-from sidecar.agent.probe_list import PROBES, Probe
+from sidecar.kubernetes.agent import probe_list
+from sidecar.kubernetes.agent.probe_list import PROBES, Probe
 
 
 def test_each_line_is_a_probe_or_one_of_its_headers():

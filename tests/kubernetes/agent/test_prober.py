@@ -9,10 +9,10 @@ import grpc
 import pytest
 from aiohttp import web
 
-from sidecar.agent import prober
-from sidecar.agent.probe_list import Probe
-from sidecar.pod_network import PodNetwork
-from tests.tls import Authority
+from sidecar.kubernetes.agent import prober
+from sidecar.kubernetes.agent.probe_list import Probe
+from sidecar.runtime.host.pod_network import PodNetwork
+from tests.support.tls import Authority
 
 POD = PodNetwork("redirect", ("127.0.0.2",))
 

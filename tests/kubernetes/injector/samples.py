@@ -3,8 +3,8 @@
 import copy
 import json
 
-from sidecar.injector import manifest_yaml, template
-from tests.paths import ROOT
+from sidecar.kubernetes.injector import manifest_yaml, template
+from tests.support.paths import ROOT
 
 OURS = ["epochgate-intercept", "epochgate", "epochgate-agent"]
 EXCLUDE = "epochgate.io/exclude-ports"

@@ -4,12 +4,12 @@ import copy
 
 import pytest
 
-from sidecar.injector import template
-from sidecar.injector.handlers import AGENT_PORT
-from sidecar.injector.injection import PodRefusedError, choose_mode, inject
-from sidecar.injector.names import POD_SECURITY_LABEL
-from sidecar.injector.pod_shape import check_shape
-from tests.injector.samples import (
+from sidecar.kubernetes.injector import template
+from sidecar.kubernetes.injector.handlers import AGENT_PORT
+from sidecar.kubernetes.injector.injection import PodRefusedError, choose_mode, inject
+from sidecar.kubernetes.injector.names import POD_SECURITY_LABEL
+from sidecar.kubernetes.injector.pod_shape import check_shape
+from tests.kubernetes.injector.samples import (
     OURS,
     PODS,
     REFUSED,

@@ -4,9 +4,15 @@ import json
 
 import pytest
 
-from sidecar.injector.injection import inject
-from tests.injector.samples import FOR_ISTIO, TEMPLATE, UNREADABLE_FOR_ISTIO, named, variable
-from tests.kubernetes.injection.meshes import meshed
+from sidecar.kubernetes.injector.injection import inject
+from tests.campaigns.kubernetes.injection.meshes import meshed
+from tests.kubernetes.injector.samples import (
+    FOR_ISTIO,
+    TEMPLATE,
+    UNREADABLE_FOR_ISTIO,
+    named,
+    variable,
+)
 
 LIST = "ISTIO_KUBE_APP_PROBERS"
 

@@ -3,8 +3,8 @@ import json
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from sidecar.injector.json_patch import difference
-from tests.injector.samples import patched
+from sidecar.kubernetes.injector.json_patch import difference
+from tests.kubernetes.injector.samples import patched
 
 VALUES = st.recursive(
     st.sampled_from([None, True, 1, 0, "", "a"]),

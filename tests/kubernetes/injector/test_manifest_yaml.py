@@ -1,7 +1,7 @@
 import pytest
 import yaml
 
-from sidecar.injector import manifest_yaml
+from sidecar.kubernetes.injector import manifest_yaml
 
 # tests/kubernetes/injection checks that kubectl reads these in the same way.
 MEANINGS = {

@@ -5,14 +5,14 @@ import urllib.request
 
 import pytest
 
-from sidecar.config.problem import ConfigError
-from sidecar.injector import config
-from sidecar.processes.injector import run_injector
-from sidecar.processes.start_error import StartError
-from tests.injector.process import review, running_injector
-from tests.injector.samples import TEMPLATE_TEXT, pod
-from tests.kubernetes.api import until
-from tests.tls import Authority
+from sidecar.kubernetes.injector import config
+from sidecar.kubernetes.injector.run import run_injector
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.process.start_error import StartError
+from tests.campaigns.kubernetes.api import until
+from tests.kubernetes.injector.process import review, running_injector
+from tests.kubernetes.injector.samples import TEMPLATE_TEXT, pod
+from tests.support.tls import Authority
 
 CONFIG = """\
 kind: InjectorConfig

@@ -5,13 +5,13 @@ import logging
 
 import pytest
 
-from sidecar import clock
-from sidecar.injector import webhook
-from sidecar.injector.injection import inject
-from sidecar.injector.metrics import InjectorMetrics
-from sidecar.telemetry.logs import Log
-from tests.injector.process import review
-from tests.injector.samples import PODS, TEMPLATE, patched, pod
+from sidecar.kubernetes.injector import webhook
+from sidecar.kubernetes.injector.injection import inject
+from sidecar.kubernetes.injector.metrics import InjectorMetrics
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry.logs import Log
+from tests.kubernetes.injector.process import review
+from tests.kubernetes.injector.samples import PODS, TEMPLATE, patched, pod
 
 
 @pytest.fixture

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.intercept.nftables import (
+from sidecar.kubernetes.intercept.nftables import (
     Line,
     compare_rules,
     format_script,
@@ -16,9 +16,9 @@ from sidecar.cli.intercept.nftables import (
     parse_listing,
     subtract_ranges,
 )
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import SidecarConfig
-from tests.config.builders import SIDECAR, write
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import SidecarConfig
+from tests.runtime.config.builders import SIDECAR, write
 
 # Output of nft 1.0.6 after 3 refused packets.
 LISTED = """\

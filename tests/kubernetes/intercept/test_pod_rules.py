@@ -1,7 +1,7 @@
 """The sets of ports in an injected pod. `tests/kubernetes/pod` runs the rules in the kernel."""
 
-from sidecar.cli.intercept import pod_rules
-from sidecar.pod_network import PodNetwork
+from sidecar.kubernetes.intercept import pod_rules
+from sidecar.runtime.host.pod_network import PodNetwork
 
 
 def elements(*exclude):

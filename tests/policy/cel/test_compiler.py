@@ -4,11 +4,11 @@ import sys
 
 import pytest
 
-from sidecar.cli import cel
-from sidecar.cli.cel import CelError, compile_expression
-from sidecar.cli.output.console import UNAVAILABLE, CliError
 from sidecar.core.rules.expression import DECLARED, check, lower
 from sidecar.core.rules.expression.value_types import BOOL, INT, STRING, list_of, map_of
+from sidecar.policy import cel
+from sidecar.policy.cel import CelError, compile_expression
+from sidecar.terminal import UNAVAILABLE, CliError
 
 NAMES = {**DECLARED, "variables.tier": STRING, "variables.words": list_of(STRING)}
 
@@ -105,7 +105,7 @@ def test_each_problem_has_its_place_and_hint(
 
 def test_without_the_library_the_error_names_the_extra(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(cel, "library", raising=False)
-    monkeypatch.delitem(sys.modules, "sidecar.cli.cel.library", raising=False)
+    monkeypatch.delitem(sys.modules, "sidecar.policy.cel.library", raising=False)
     monkeypatch.setitem(
         sys.modules, "cel_expr_python", None
     )  # how the import system says: not here

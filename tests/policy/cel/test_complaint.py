@@ -2,9 +2,9 @@
 
 import pytest
 
-from sidecar.cli.cel.complaint import explain_complaint
-from sidecar.cli.cel.error import CelError
-from sidecar.cli.cel.hint import explain_overload, function_text, limit_hint
+from sidecar.policy.cel.complaint import explain_complaint
+from sidecar.policy.cel.error import CelError
+from sidecar.policy.cel.hint import explain_overload, function_text, limit_hint
 
 
 def test_only_the_first_error_is_reported() -> None:

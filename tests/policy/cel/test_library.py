@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sidecar.cli.cel.library import ComplaintError, compile_text, to_nanoseconds
-from sidecar.cli.cel.wire import Message, WireError, decode_text, decode_varints
 from sidecar.core.rules.expression.value_types import INT_MAX, INT_MIN, STRING, map_of
+from sidecar.policy.cel.library import ComplaintError, compile_text, to_nanoseconds
+from sidecar.policy.cel.wire import Message, WireError, decode_text, decode_varints
 
 
 def test_qualified_names_are_known() -> None:

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.cel.library import compile_text
-from sidecar.cli.cel.macro import recognize
-from sidecar.cli.cel.tree import Call, Constant, Fold, Ident, Node, read
 from sidecar.core.rules.expression.value_types import STRING, list_of
+from sidecar.policy.cel.library import compile_text
+from sidecar.policy.cel.macro import recognize
+from sidecar.policy.cel.tree import Call, Constant, Fold, Ident, Node, read
 
 
 def fold(text: str) -> Fold:

@@ -4,17 +4,17 @@ import sys
 
 import pytest
 
-from sidecar.cli import cel
-from sidecar.cli.cel import precompiled
-from sidecar.cli.manifests.loader import load_policy
-from sidecar.cli.output.console import CliError
-from tests.paths import ROOT
-from tests.policies import precompile
+from sidecar.policy import cel
+from sidecar.policy.cel import precompiled
+from sidecar.policy.manifests.loader import load_policy
+from sidecar.terminal import CliError
+from tests.support.paths import ROOT
+from tools import precompile
 
 
 def remove_library(monkeypatch):
     monkeypatch.delattr(cel, "library", raising=False)
-    monkeypatch.delitem(sys.modules, "sidecar.cli.cel.library", raising=False)
+    monkeypatch.delitem(sys.modules, "sidecar.policy.cel.library", raising=False)
     monkeypatch.setitem(sys.modules, "cel_expr_python", None)
 
 

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.cli.cel.library import compile_text, to_nanoseconds
-from sidecar.cli.cel.translation import RefusedError, Translation
-from sidecar.cli.cel.tree import Ident, read
 from sidecar.core.rules.expression.value_types import BOOL, INT, STRING, Type, list_of, map_of
+from sidecar.policy.cel.library import compile_text, to_nanoseconds
+from sidecar.policy.cel.translation import RefusedError, Translation
+from sidecar.policy.cel.tree import Ident, read
 
 NAMES: Mapping[str, Type] = {
     "b": BOOL, "i": INT, "l": list_of(STRING), "request.headers": map_of(STRING, STRING),

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sidecar.cli.cel.library import compile_text
-from sidecar.cli.cel.tree import Call, Checked, Constant, Fold, Ident, MapOf, Select, read
-from sidecar.cli.cel.wire import WireError
 from sidecar.core.rules.expression.value_types import INT, STRING, list_of, map_of
+from sidecar.policy.cel.library import compile_text
+from sidecar.policy.cel.tree import Call, Checked, Constant, Fold, Ident, MapOf, Select, read
+from sidecar.policy.cel.wire import WireError
 
 NAMES = {"i": INT, "l": list_of(STRING), "request.headers": map_of(STRING, STRING)}
 

@@ -6,8 +6,8 @@ from sidecar.core.rules.policy_body import (
     ExpressionBody,
     VariableBody,
 )
-from sidecar.explain.policy.clause_names import deciding_names
-from tests.explain.policy.test_differences import CHAT, body, with_
+from sidecar.policy.diff.clause_names import deciding_names
+from tests.policy.diff.test_differences import CHAT, body, with_
 
 
 def reading(name):

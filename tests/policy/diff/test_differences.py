@@ -20,8 +20,8 @@ from sidecar.core.rules.policy_body import (
     ValidationBody,
     VariableBody,
 )
-from sidecar.explain.policy.differences import Change, compare
-from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
+from sidecar.policy.diff.differences import Change, compare
+from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 
 CHAT = RuleBody("chat", "permit", ("POST",), ("/v1/chat",), (), "cut")
 OPS = RuleBody("ops", "deny", (), ("/ops/**",), (), "cut")

@@ -9,9 +9,9 @@ from sidecar.core.rules import policy
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import NO_ROUTES
-from sidecar.explain.policy import effect
-from sidecar.explain.policy.differences import compare
-from sidecar.explain.policy.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
+from sidecar.policy.diff import effect
+from sidecar.policy.diff.differences import compare
+from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from tests.cli.policy.policies import HEADS, policies
 
 

@@ -13,12 +13,12 @@ from sidecar.core.objects.halt import Scope
 from sidecar.core.request.source_body import ModelBody, SourceBody, SpellingBody, ToolsBody
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import BudgetsBody, RuleBody
-from sidecar.explain.policy import effect
-from sidecar.explain.policy.differences import compare
-from sidecar.explain.policy.effect import EITHER, LOOSENS, TIGHTENS
-from sidecar.explain.replay.fixture import Body, Fixture
-from tests import builders
-from tests.explain.policy.test_differences import ALL, CHAT, body, only, with_
+from sidecar.policy.diff import effect
+from sidecar.policy.diff.differences import compare
+from sidecar.policy.diff.effect import EITHER, LOOSENS, TIGHTENS
+from sidecar.policy.replay.fixture import Body, Fixture
+from tests.policy.diff.test_differences import ALL, CHAT, body, only, with_
+from tests.support import builders
 
 IN_BODY = ModelBody(64, sources=(SourceBody(body="model"),))
 FURTHER = replace(IN_BODY, sources=(*IN_BODY.sources, SourceBody(body="more", means="further")))

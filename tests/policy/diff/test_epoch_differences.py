@@ -6,8 +6,8 @@ import pytest
 
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, NO_ENTRIES, EpochPlan, policy_ref
 from sidecar.console.governance import sentences
-from sidecar.explain.policy.epoch_differences import compare_epochs
-from tests.builders import DAY_MS, POLICY, ROUTES
+from sidecar.policy.diff.epoch_differences import compare_epochs
+from tests.support.builders import DAY_MS, POLICY, ROUTES
 
 PLAN = EpochPlan(POLICY, ROUTES, DAY_MS, regions=("eu",))
 DENY_ALL = DENY_ALL_PLAN.policy

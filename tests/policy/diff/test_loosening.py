@@ -3,9 +3,9 @@
 from dataclasses import replace
 
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.explain.policy.loosening import list_loosening
-from tests import builders
-from tests.observed import OBSERVING
+from sidecar.policy.diff.loosening import list_loosening
+from tests.support import builders
+from tests.support.observed import OBSERVING
 
 PLAN = EpochPlan(builders.POLICY, builders.ROUTES, builders.DAY_MS)
 

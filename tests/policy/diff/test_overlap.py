@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from sidecar.core.rules.path_patterns import PathIndex, is_plain, problem
 from sidecar.core.rules.policy_body import RuleBody
-from sidecar.explain.policy import overlap
-from sidecar.explain.policy.overlap import OverlapIndex, RulePairs, covers
+from sidecar.policy.diff import overlap
+from sidecar.policy.diff.overlap import OverlapIndex, RulePairs, covers
 
 segments = st.sampled_from(["a", "b", "*", "", "a;x"])
 patterns = (

@@ -3,11 +3,11 @@
 import pytest
 import yaml
 
-from sidecar.cli.manifests.loader import load_policy
 from sidecar.core.reason import ProtocolError
-from sidecar.explain.policy.readable_form import to_text
-from tests import builders
+from sidecar.policy.diff.readable_form import to_text
+from sidecar.policy.manifests.loader import load_policy
 from tests.cli.policy.made import policy_file
+from tests.support import builders
 
 
 def test_a_policy_has_its_expressions_as_text_and_no_methods_means_any(tmp_path):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.explain.policy.route_differences import compare_routes
-from tests.builders import ROUTES, routes_bytes
+from sidecar.policy.diff.route_differences import compare_routes
+from tests.support.builders import ROUTES, routes_bytes
 
 API = {"name": "api", "paths": ["/v1/**"], "upstream": "model"}
 OPS = {"name": "ops", "paths": ["/ops/**"], "upstream": "model"}

@@ -12,7 +12,7 @@ from sidecar.core.rules.policy_body import (
     HeaderEquals,
     RuleBody,
 )
-from sidecar.explain.policy.wording import difference_to_text, to_text
+from sidecar.policy.diff.wording import difference_to_text, to_text
 
 ASKS = ExpressionBody(code=[["bool", True]], text="true  ||\n false")
 

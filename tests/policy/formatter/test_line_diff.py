@@ -6,7 +6,7 @@ import re
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.policy.formatter import line_diff
+from sidecar.policy.formatter import line_diff
 
 texts = st.lists(st.integers(0, 25), max_size=30).map(lambda some: "".join(f"{n}\n" for n in some))
 

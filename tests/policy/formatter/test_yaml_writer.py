@@ -8,10 +8,10 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sidecar.cli.manifests import schema
-from sidecar.cli.policy.formatter import yaml_tree, yaml_writer
-from sidecar.cli.policy.formatter.formatter import UnformattableError, format_manifest
-from tests.paths import ROOT
+from sidecar.policy.formatter import yaml_tree, yaml_writer
+from sidecar.policy.formatter.formatter import UnformattableError, format_manifest
+from sidecar.policy.manifests import schema
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies"
 SHIPPED = [path for path in sorted(FOLDER.rglob("*.yaml")) if path.parent.name != "invalid"]

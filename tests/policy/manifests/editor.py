@@ -5,7 +5,7 @@ from functools import cache
 import jsonschema  # type: ignore[import-untyped]
 import yaml
 
-from sidecar.cli.manifests import schema
+from sidecar.policy.manifests import schema
 
 
 @cache

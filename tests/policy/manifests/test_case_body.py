@@ -5,11 +5,11 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.policy import cases, found_names, request
 from sidecar.cli.policy.commands import policy
+from sidecar.policy.manifests.manifest import ResourceError
 from tests.cli.policy.made import TABLE, policy_file, table_file
-from tests.explain.replay.test_fixture import read
+from tests.policy.replay.test_fixture import read
 
 ALL = "{name: all, action: permit, paths: [/v1/**]}"
 MODEL = (

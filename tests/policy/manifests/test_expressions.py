@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 import pytest
 
-from sidecar.cli.manifests.expressions import Expressions, find_place
-from sidecar.cli.manifests.manifest import ManifestReader
-from sidecar.config import yaml_document
-from sidecar.config.yaml_document import Scalar, Table
+from sidecar.policy.manifests.expressions import Expressions, find_place
+from sidecar.policy.manifests.manifest import ManifestReader
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.yaml_document import Scalar, Table
 
 
 def opened(text: str) -> tuple[ManifestReader, Callable[[str], Scalar]]:

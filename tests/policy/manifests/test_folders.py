@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.policy.commands import policy
-from tests.config.builders import SIDECAR
-from tests.paths import ROOT
+from tests.runtime.config.builders import SIDECAR
+from tests.support.paths import ROOT
 
 
 def run(line):

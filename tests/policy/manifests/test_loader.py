@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.rules import policy
-from sidecar.file_kind import BY_NAME
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.runtime.host.file_kind import BY_NAME
 from tests.cli.written import POLICY, ROUTES, found
 
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.manifests import manifest
-from sidecar.cli.manifests.manifest import ResourceError
+from sidecar.policy.manifests import manifest
+from sidecar.policy.manifests.manifest import ResourceError
 
 HERE = Path("x.yaml")
 

@@ -5,11 +5,11 @@
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.policy import cases
-from tests.cli.manifests import editor
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.manifest import ResourceError
+from tests.policy.manifests import editor
+from tests.support.paths import ROOT
 
 MATCH = "match: {paths: [/v1/**]}\n  "
 TIMING = """

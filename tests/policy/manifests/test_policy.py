@@ -7,13 +7,13 @@ import msgspec
 import pytest
 from msgspec import UNSET, UnsetType
 
-from sidecar.cli.manifests import loader, manifest
-from sidecar.cli.manifests import policy as kind
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core import canonical
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import audit_policy, policy, policy_body
 from sidecar.core.rules.policy_body import BudgetsBody, ParentBody, PolicyBody
+from sidecar.policy.manifests import loader, manifest
+from sidecar.policy.manifests import policy as kind
+from sidecar.policy.manifests.manifest import ResourceError
 
 HEAD = """\
 apiVersion: epochgate.io/v1alpha1

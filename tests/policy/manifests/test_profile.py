@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.rules import profile
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.manifest import ResourceError
 
 GOOD = """\
 apiVersion: epochgate.io/v1alpha1

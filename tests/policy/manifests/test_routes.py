@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
 from sidecar.core.rules import routes
+from sidecar.policy.manifests import loader
 from tests.cli.written import ROUTES, found
 
 

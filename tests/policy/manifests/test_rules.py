@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
 from sidecar.core import canonical
 from sidecar.core.rules import policy
+from sidecar.policy.manifests import loader
 from tests.cli.written import POLICY, found
 
 

@@ -11,10 +11,10 @@ import msgspec
 import pytest
 import yaml
 
-from sidecar.cli.manifests import case, schema, schema_parts
 from sidecar.core import canonical
 from sidecar.core.rules import path_patterns, policy_body
-from tests.paths import ROOT
+from sidecar.policy.manifests import case, schema, schema_parts
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies"
 SHIPPED = [path for path in sorted(FOLDER.rglob("*.yaml")) if path.parent.name != "invalid"]

@@ -5,7 +5,7 @@ import pytest
 from sidecar.core import canonical
 from sidecar.core.request.source_body import ModelBody, SourceBody, ToolsBody
 from sidecar.core.rules import policy
-from tests.cli.manifests.test_policy import MATCH, said, wrong
+from tests.policy.manifests.test_policy import MATCH, said, wrong
 
 
 def model(keys):

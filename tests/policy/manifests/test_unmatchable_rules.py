@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.manifests import loader, unmatchable_rules
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.rules import path_patterns, policy
-from sidecar.proxy.http1.request_parser import TARGET
-from tests.paths import ROOT
+from sidecar.gate.proxy.http1.request_parser import TARGET
+from sidecar.policy.manifests import loader, unmatchable_rules
+from sidecar.policy.manifests.manifest import ResourceError
+from tests.support.paths import ROOT
 
 SIGNED = ROOT / "tests" / "policies" / "signed_before" / "policy.json"
 

@@ -4,9 +4,9 @@ import jsonschema  # type: ignore[import-untyped]
 import msgspec
 import pytest
 
-from sidecar.cli.manifests import value_types
-from sidecar.cli.manifests.manifest import ManifestReader, ResourceError
-from sidecar.config import yaml_document
+from sidecar.policy.manifests import value_types
+from sidecar.policy.manifests.manifest import ManifestReader, ResourceError
+from sidecar.runtime.config import yaml_document
 
 
 class Lease(msgspec.Struct):

@@ -6,15 +6,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.policy.replay.log_replay import Replay
 from sidecar.core.log.record import DecisionRecord
 from sidecar.core.rules import routes
-from sidecar.explain.replay import candidate as judging
-from sidecar.explain.replay.candidate import Assumptions, Candidate
-from sidecar.explain.replay.flips import Group, Kind
+from sidecar.policy.manifests.loader import load_policy, load_routes
+from sidecar.policy.replay import candidate as judging
+from sidecar.policy.replay.candidate import Assumptions, Candidate
+from sidecar.policy.replay.flips import Group, Kind
 from tests.cli.policy.made import CHAT, policy_file, table_file
-from tests.explain.replay.test_recorded_request import PLAIN
+from tests.policy.replay.test_recorded_request import PLAIN
 
 DENIED = msgspec.structs.replace(PLAIN, decision="deny", reason="EG204", rule=None, route=None)
 

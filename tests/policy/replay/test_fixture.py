@@ -4,8 +4,6 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import case, manifest
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.core.request.parent_decision import FALSE_CLAIM, NO_CLAIM, ParentClaim
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.request.sources import Sources
@@ -14,7 +12,9 @@ from sidecar.core.rules.evaluation_context import GETTERS, EvaluationContext
 from sidecar.core.rules.policy import DENY_ALL, TYPE, Policy
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import NO_ROUTES, RouteTable
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.manifests import case, manifest
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.policy.replay.fixture import Fixture
 
 NOTHING = Fixture()
 NS_PER_S = 1_000_000_000

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.explain.replay import flips
-from sidecar.explain.replay.flips import EXAMPLES, Flips, Group, Kind
+from sidecar.policy.replay import flips
+from sidecar.policy.replay.flips import EXAMPLES, Flips, Group, Kind
 
 
 def group(kind: Kind, rule: str = "r") -> Group:

@@ -9,22 +9,22 @@ import msgspec
 import pytest
 
 from sidecar.audit.format import segments
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.policy.replay.access_log.entry import Entry
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Exempt, Gate, decide
 from sidecar.core.log import record
 from sidecar.core.rules import policy, routes
-from sidecar.explain.replay.candidate import Assumptions, Candidate
-from sidecar.explain.replay.fixture import Body, Fixture
-from sidecar.explain.replay.flips import Kind
-from sidecar.explain.replay.signed_replay import SignedRules
-from tests import builders
+from sidecar.policy.manifests.loader import load_policy, load_routes
+from sidecar.policy.replay.candidate import Assumptions, Candidate
+from sidecar.policy.replay.fixture import Body, Fixture
+from sidecar.policy.replay.flips import Kind
+from sidecar.policy.replay.signed_replay import SignedRules
 from tests.audit import journals
-from tests.cli.manifests.test_case_body import ALL, LISTED, MODEL, TOOLS
 from tests.cli.policy.made import TABLE, policy_file, table_file
-from tests.paths import ROOT
+from tests.policy.manifests.test_case_body import ALL, LISTED, MODEL, TOOLS
+from tests.support import builders
+from tests.support.paths import ROOT
 
 NAMES = ("small", "small", "Small", "big", "b", "small,big", "x\\y", "", "s" * 200, "small:latest")
 METHODS = ("tools/call", "tools/call", "ping", "a,b")

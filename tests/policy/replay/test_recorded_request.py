@@ -16,9 +16,9 @@ from sidecar.core.rules.expression.environment import DECLARED
 from sidecar.core.rules.policy import Policy
 from sidecar.core.rules.policy_body import TYPE, ParentBody, PolicyBody
 from sidecar.core.rules.routes import RouteTable
-from sidecar.explain.replay.partial_request import AnyRoute, UnrecordedError, read_value
-from sidecar.explain.replay.recorded_request import RecordedRequest
-from tests import builders
+from sidecar.policy.replay.partial_request import AnyRoute, UnrecordedError, read_value
+from sidecar.policy.replay.recorded_request import RecordedRequest
+from tests.support import builders
 
 SHA = "0" * 64
 PLAIN = DecisionRecord(

@@ -2,8 +2,8 @@
 
 import msgspec
 
-from sidecar.explain.replay import signed_replay
-from tests.explain.replay.test_signed_replay import Gated, head, written
+from sidecar.policy.replay import signed_replay
+from tests.policy.replay.test_signed_replay import Gated, head, written
 
 
 def test_paths_that_differ_in_an_id_share_a_result_only_if_no_rule_can_tell(tmp_path, monkeypatch):

@@ -6,7 +6,6 @@ import msgspec
 import pytest
 
 from sidecar.audit.format import segments
-from sidecar.cli.manifests.loader import load_policy
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Gate, decide
 from sidecar.core.decision.partial_halts import compile_halts
@@ -18,13 +17,14 @@ from sidecar.core.request.source_body import ModelBody
 from sidecar.core.request.sources import Sources
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
-from sidecar.explain.replay import signed_replay
-from sidecar.explain.replay.fixture import Fixture
-from sidecar.explain.replay.signed_replay import SignedReplay, SignedRules
-from tests import builders
+from sidecar.policy.manifests.loader import load_policy
+from sidecar.policy.replay import signed_replay
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.policy.replay.signed_replay import SignedReplay, SignedRules
 from tests.audit import journals
 from tests.cli.policy.made import CHAT, OPS, policy_file
-from tests.observed import OBSERVING, rolled_out
+from tests.support import builders
+from tests.support.observed import OBSERVING, rolled_out
 
 TABLE = builders.routes_bytes(attributes={"model": "x-model", "tenant": "x-tenant"})
 ROLE = "{name: role, action: permit, paths: [/v1/**], headers: [{name: x-role, value: admin}]}"

@@ -3,7 +3,7 @@
 from sidecar.core.log import record
 from sidecar.core.request.parent_decision import NO_CLAIM
 from tests.cli.policy.made import CHAT
-from tests.explain.replay.test_signed_replay import Gated, head, written
+from tests.policy.replay.test_signed_replay import Gated, head, written
 
 
 def test_the_recorded_model_is_used_unless_it_may_come_from_the_path(tmp_path):

@@ -3,7 +3,7 @@
 import pytest
 
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.explain.replay.written_request import is_forwarded, request_head
+from sidecar.policy.replay.written_request import is_forwarded, request_head
 
 
 def test_removed_headers_are_kept_apart() -> None:

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config.check import against_trust, guarantee
-from sidecar.config.problem import ConfigError, Problem
-from sidecar.config.read import read_authority, read_sidecar
-from sidecar.config.sections import AuthorityConfig, SidecarConfig
 from sidecar.core.objects.trust import Limits, Quorum, Trust
-from tests import builders
-from tests.config.builders import AUTHORITY, SIDECAR, write
+from sidecar.runtime.config.check import against_trust, guarantee
+from sidecar.runtime.config.problem import ConfigError, Problem
+from sidecar.runtime.config.read import read_authority, read_sidecar
+from sidecar.runtime.config.sections import AuthorityConfig, SidecarConfig
+from tests.runtime.config.builders import AUTHORITY, SIDECAR, write
+from tests.support import builders
 
 
 def sidecar(folder: Path, text: str = SIDECAR, **variables: str) -> SidecarConfig:

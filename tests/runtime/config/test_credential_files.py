@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 from cryptography.x509.oid import NameOID
 
-from sidecar.config.credential_files import SECRET_MAX, SecretFile, TlsFiles
-from tests.saved_forms import each_text_form
-from tests.tls import Authority
+from sidecar.runtime.config.credential_files import SECRET_MAX, SecretFile, TlsFiles
+from tests.support.saved_forms import each_text_form
+from tests.support.tls import Authority
 
 
 @pytest.fixture

@@ -4,12 +4,12 @@ import hashlib
 import json
 from pathlib import Path
 
-from sidecar.config.fingerprint import ADDED, CHANGED, digest, recorded
-from sidecar.config.keys import SIDECAR_FIELDS
-from sidecar.config.read import Setting, read_sidecar
 from sidecar.core import canonical
 from sidecar.core.log import record
-from tests.config.builders import SIDECAR, write
+from sidecar.runtime.config.fingerprint import ADDED, CHANGED, digest, recorded
+from sidecar.runtime.config.keys import SIDECAR_FIELDS
+from sidecar.runtime.config.read import Setting, read_sidecar
+from tests.runtime.config.builders import SIDECAR, write
 
 FIRST_RELEASE = "ddff6aa762b47f392bae61e60f51b645857b28636f6d831afb99b2342e9f28c9"
 

@@ -6,14 +6,14 @@ import jsonschema  # type: ignore[import-untyped]
 import pytest
 import yaml
 
-from sidecar.config.json_schema import schema
-from sidecar.config.keys import AUTHORITY, KINDS, SIDECAR
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_any
-from sidecar.config.roles.console import CONSOLE
-from sidecar.config.roles.log_store import LOG_STORE
-from sidecar.config.sections import SidecarConfig
-from tests.config import builders
+from sidecar.runtime.config.json_schema import schema
+from sidecar.runtime.config.keys import AUTHORITY, KINDS, SIDECAR
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_any
+from sidecar.runtime.config.roles.console import CONSOLE
+from sidecar.runtime.config.roles.log_store import LOG_STORE
+from sidecar.runtime.config.sections import SidecarConfig
+from tests.runtime.config import builders
 
 TEXTS = {
     SIDECAR: builders.SIDECAR,

@@ -4,10 +4,10 @@ import dataclasses
 
 import pytest
 
-from sidecar.config import sections
-from sidecar.config.entry_keys import MEASURED, PEER, SINK, WITNESS
-from sidecar.config.field import Field, Unit
-from sidecar.config.keys import AUTHORITY_FIELDS, KINDS, SIDECAR_FIELDS
+from sidecar.runtime.config import sections
+from sidecar.runtime.config.entry_keys import MEASURED, PEER, SINK, WITNESS
+from sidecar.runtime.config.field import Field, Unit
+from sidecar.runtime.config.keys import AUTHORITY_FIELDS, KINDS, SIDECAR_FIELDS
 
 FIELDS = [*SIDECAR_FIELDS, *AUTHORITY_FIELDS]
 FILLED = {

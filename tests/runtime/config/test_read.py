@@ -9,9 +9,9 @@ import yaml
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_any, read_authority, read_sidecar
-from sidecar.config.sections import (
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_any, read_authority, read_sidecar
+from sidecar.runtime.config.sections import (
     Address,
     AuthorityConfig,
     Limits,
@@ -21,8 +21,8 @@ from sidecar.config.sections import (
     Sink,
     WitnessAddress,
 )
-from tests.config.builders import AUTHORITY, SIDECAR, write
-from tests.tls import Authority
+from tests.runtime.config.builders import AUTHORITY, SIDECAR, write
+from tests.support.tls import Authority
 
 NOTHING: Mapping[str, str] = {}
 # Slow machines make the data slowly; that is no finding.

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config import handover, sections
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import PeerAddress
-from sidecar.config.traffic import Address
-from tests.config import builders
+from sidecar.runtime.config import handover, sections
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.config.traffic import Address
+from tests.runtime.config import builders
 
 
 def test_a_password_is_not_part_of_the_repr() -> None:

@@ -9,13 +9,13 @@ from aiohttp import web
 from sidecar.audit.sinks.exporter import BadDataError
 from sidecar.audit.sinks.opa import OpaPost
 from sidecar.cli import named_files
-from sidecar.config import fingerprint, handover
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_sidecar
-from sidecar.processes.parts.sinks import in_thread
-from tests import builders
+from sidecar.gate.recording.sinks import in_thread
+from sidecar.runtime.config import fingerprint, handover
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_sidecar
 from tests.audit.sinks.conftest import receiver  # noqa: F401
 from tests.audit.sinks.parts import invented
+from tests.support import builders
 
 MARK = "s3cretMARK"
 BASIC = {"username": "1234", "passwordFile": "secret"}

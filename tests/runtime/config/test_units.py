@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.config import units
-from sidecar.config.sections import Address, UnixAddress
+from sidecar.runtime.config import units
+from sidecar.runtime.config.sections import Address, UnixAddress
 
 
 @pytest.mark.parametrize(

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config import units, value
-from sidecar.config.credential_files import TlsFiles
-from sidecar.config.field import Field, Unit
-from tests.tls import Authority
+from sidecar.runtime.config import units, value
+from sidecar.runtime.config.credential_files import TlsFiles
+from sidecar.runtime.config.field import Field, Unit
+from tests.support.tls import Authority
 
 
 def test_a_relative_path_is_relative_to_the_folder() -> None:

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.config import yaml_document
-from sidecar.config.problem import ConfigError
-from sidecar.config.yaml_document import Items, Scalar, Table, parse
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.yaml_document import Items, Scalar, Table, parse
 
 
 def test_values_stay_text_and_have_a_line_and_column() -> None:

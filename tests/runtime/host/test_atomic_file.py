@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import atomic_file
-from tests import mounted
+from sidecar.runtime.host import atomic_file
+from tests.support import mounted
 
 
 def test_the_bytes_are_synced_before_the_rename_and_the_folder_after_it(

@@ -2,7 +2,7 @@
 
 import time
 
-from sidecar import clock
+from sidecar.runtime.host import clock
 
 
 def test_both_clocks_are_read_in_their_units() -> None:

@@ -7,11 +7,11 @@ import threading
 
 import pytest
 
-from sidecar import credentials
-from sidecar.config.credential_files import SecretFile, TlsFiles
-from sidecar.config.sections import PeerAddress
-from tests.replacing import WAYS, SecretVolume, in_place
-from tests.tls import Authority
+from sidecar.runtime.config.credential_files import SecretFile, TlsFiles
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.host import credentials
+from tests.support.replacing import WAYS, SecretVolume, in_place
+from tests.support.tls import Authority
 
 
 @pytest.fixture(autouse=True)

@@ -6,8 +6,8 @@ import tomllib
 
 import pytest
 
-from sidecar import installation
-from tests.paths import ROOT
+from sidecar.runtime.host import installation
+from tests.support.paths import ROOT
 
 
 def test_the_extras_are_those_of_the_package():

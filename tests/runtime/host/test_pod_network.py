@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from sidecar import pod_network
-from sidecar.pod_network import ADDRESSES, EXCLUDE, MODE, PORTS, PodNetwork
-from tests.paths import ROOT
+from sidecar.runtime.host import pod_network
+from sidecar.runtime.host.pod_network import ADDRESSES, EXCLUDE, MODE, PORTS, PodNetwork
+from tests.support.paths import ROOT
 
 PORT_MODE = {MODE: "port", PORTS: "8000,6379,9000,8000", ADDRESSES: "10.0.0.1,fd00::1", EXCLUDE: ""}
 

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar import saved_text
 from sidecar.core import canonical
-from tests.saved_forms import each_json_form, each_text_form
+from sidecar.runtime.host import saved_text
+from tests.support.saved_forms import each_json_form, each_text_form
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers(1 - 2**53, 2**53 - 1) | st.text(),

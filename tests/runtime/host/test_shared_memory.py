@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import shared_memory
 from sidecar.core.decision import snapshot_codec
-from sidecar.shared_memory import Reader, Writer
+from sidecar.runtime.host import shared_memory
+from sidecar.runtime.host.shared_memory import Reader, Writer
 
 CAPACITY = 4096
 NEWEST = 8
@@ -146,7 +146,7 @@ def test_no_other_process_can_write_or_truncate(memory: int) -> None:
 
 def test_another_process_can_read_the_memory(memory: int) -> None:
     Writer(memory, exclusive=True).publish(b"over there")
-    code = f"from sidecar.shared_memory import Reader; print(Reader({memory}).read().decode())"
+    code = f"from sidecar.runtime.host.shared_memory import Reader; print(Reader({memory}).read().decode())"
     out = subprocess.check_output([sys.executable, "-c", code], pass_fds=(memory,))
     assert out == b"over there\n"
 
@@ -154,7 +154,7 @@ def test_another_process_can_read_the_memory(memory: int) -> None:
 def test_a_concurrent_reader_gets_only_complete_bodies_in_order(memory: int) -> None:
     """The writer is another process that publishes without pause. Bodies differ in every byte."""
     code = (
-        "from sidecar.shared_memory import Writer\n"
+        "from sidecar.runtime.host.shared_memory import Writer\n"
         f"writer = Writer({memory}, exclusive=True)\n"
         "for n in range(1, 20001): writer.publish(bytes([n % 251]) * (n % 4000))\n"
     )

@@ -11,9 +11,9 @@ from typing import Any
 
 import pytest
 
-from sidecar import signer
 from sidecar.core import canonical, envelope
-from sidecar.signer import CommandSigner, FileSigner, KeyFileError, KeyFileRefusedError
+from sidecar.runtime.host import signer
+from sidecar.runtime.host.signer import CommandSigner, FileSigner, KeyFileError, KeyFileRefusedError
 
 SEED = bytes(range(32))
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.processes.system import cpu_count
-from sidecar.processes.system.cpu_count import CpuLimits
+from sidecar.runtime.process import cpu_count
+from sidecar.runtime.process.cpu_count import CpuLimits
 
 CPU = Path("/sys/fs/cgroup/cpu")  # where version 1 is mounted
 HERE = len(os.sched_getaffinity(0))

@@ -4,10 +4,10 @@ import asyncio
 import io
 import json
 
-from sidecar import credentials
-from sidecar.config.credential_files import SecretFile
-from sidecar.processes.parts import credential_renewal
-from sidecar.telemetry import logs
+from sidecar.runtime.config.credential_files import SecretFile
+from sidecar.runtime.host import credentials
+from sidecar.runtime.process import credential_renewal
+from sidecar.runtime.telemetry import logs
 
 
 async def test_a_changed_file_and_one_that_cannot_be_used_are_logged_without_the_secret(

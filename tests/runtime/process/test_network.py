@@ -1,7 +1,7 @@
 """Peers are opened with what they need, and connected when they are asked."""
 
-from sidecar.config.sections import PeerAddress
-from sidecar.processes.parts import network
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.process import network
 
 HOST = "127.0.0.1"
 

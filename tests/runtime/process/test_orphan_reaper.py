@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.telemetry import logs
-from tests.integration.harness import LIMIT_S, Hand, Sidecar
-from tests.valkey import ValkeyServer
+from sidecar.runtime.telemetry import logs
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.harness import LIMIT_S, Hand, Sidecar
 
 APART = ("unshare", "--pid", "--fork", "--mount-proc", "--kill-child")
 

@@ -10,10 +10,10 @@ import aiohttp
 import pytest
 from aiohttp import web
 
-from sidecar.config.sections import Address
-from sidecar.processes.parts import ports
-from sidecar.processes.start_error import StartError
-from sidecar.telemetry import logs
+from sidecar.runtime.config.sections import Address
+from sidecar.runtime.process import ports
+from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import logs
 
 HOST = "127.0.0.1"
 PORTS = {"status": logs.STATUS_LISTENING, "public": logs.PUBLIC_LISTENING}

@@ -12,11 +12,11 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from sidecar import credentials
-from sidecar.processes.system import signals
-from sidecar.processes.system.signals import Shutdown
-from sidecar.telemetry import logs
-from tests.integration.harness import HOST, LIMIT_S, World
+from sidecar.runtime.host import credentials
+from sidecar.runtime.process import signals
+from sidecar.runtime.process.signals import Shutdown
+from sidecar.runtime.telemetry import logs
+from tests.system.integration.harness import HOST, LIMIT_S, World
 
 SLOW = {"delay": "60s", "timeout": "60s"}
 

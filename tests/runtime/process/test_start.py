@@ -11,15 +11,15 @@ import aiohttp
 import pytest
 import yaml
 
-from tests.integration.harness import HOST, Hand, Sidecar
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.harness import HOST, Hand, Sidecar
 
 LIMIT_S = 20
 IMPORTED = re.compile(r"^import time:.*\| +(\S+)$", re.MULTILINE)
 NOT_IN_A_PLAIN_SIDECAR = (
     "aiohttp", "click", "google", "grpc", "http.client", "http.server", "importlib.metadata",
-    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli", "sidecar.ext_authz",
-    "sidecar.processes.worker_supervisor",
+    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli", "sidecar.gate.ext_authz",
+    "sidecar.gate.workers.worker_supervisor",
 )  # fmt: skip
 # Libraries complain about an open session only if the garbage collector happens to find it.
 COLLECTING_AT_EXIT = """
@@ -250,7 +250,7 @@ async def test_a_plain_sidecar_imports_no_large_library_and_nothing_once_it_list
     before, _, after = sidecar.output().partition('"event": "listening"')
     assert IMPORTED.findall(after) == []
     modules = set(IMPORTED.findall(before))
-    assert "sidecar.proxy.server" in modules
+    assert "sidecar.gate.proxy.server" in modules
     assert [name for name in NOT_IN_A_PLAIN_SIDECAR if name in modules] == []
 
 

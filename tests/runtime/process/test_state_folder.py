@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.processes.start_error import StartError
-from sidecar.processes.system import state_folder
+from sidecar.runtime.process import state_folder
+from sidecar.runtime.process.start_error import StartError
 
 AS_ANOTHER_USER = """
 import os, pathlib, sys
-from sidecar.processes.system.state_folder import find_problem
+from sidecar.runtime.process.state_folder import find_problem
 os.setgroups([]); os.setgid(54321); os.setuid(54321)
 for path in sys.argv[1:]:
     print(find_problem(pathlib.Path(path)))

@@ -6,8 +6,8 @@ import sys
 # Without `finish_start`, this script ends with a segmentation fault.
 SCRIPT = """
 import asyncio, sys, threading, msgspec
-from sidecar.processes.start import finish_start
-from sidecar.telemetry import logs
+from sidecar.runtime.process.start import finish_start
+from sidecar.runtime.telemetry import logs
 
 def define():
     inner = msgspec.defstruct("Inner", [("a", "int"), ("b", "list[str] | None")])

@@ -5,16 +5,16 @@ import asyncio
 import msgspec
 import pytest
 
-from sidecar import clock
-from sidecar.processes import trust_file
-from sidecar.processes.start_error import StartError
-from tests import builders, rotation
-from tests.paths import ROOT
-from tests.processes.parts.test_follower import MARKS
-from tests.processes.system.test_signals import until
-from tests.processes.test_expiry import logged, shown
-from tests.saved_forms import each_json_form
-from tests.telemetry.test_logs import Lines
+from sidecar.runtime.host import clock
+from sidecar.runtime.process import trust_file
+from sidecar.runtime.process.start_error import StartError
+from tests.gate.lease.test_follower import MARKS
+from tests.gate.test_expiry import logged, shown
+from tests.runtime.process.test_signals import until
+from tests.runtime.telemetry.test_logs import Lines
+from tests.support import builders, rotation
+from tests.support.paths import ROOT
+from tests.support.saved_forms import each_json_form
 
 FIRST = builders.make_trust()
 SECOND = rotation.make_successor(FIRST)

@@ -6,14 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.follower.events import ReadPeer
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
-from sidecar.sync.redis_client import Peer
-from sidecar.sync.resp import ELEMENT_BYTES, Replies, ReplyParser
-from tests.valkey import ValkeyServer
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync.redis_client import Peer
+from sidecar.runtime.sync.resp import ELEMENT_BYTES, Replies, ReplyParser
+from tests.support.valkey import ValkeyServer
 
 
 def read(raw: bytes, count: int = 1, limit: int = 100, piece: int = 1000) -> list[BatchReply]:

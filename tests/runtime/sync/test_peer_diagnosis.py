@@ -7,7 +7,7 @@ import ssl
 
 import pytest
 
-from sidecar.sync.peer_diagnosis import describe_error, describe_reply, quote
+from sidecar.runtime.sync.peer_diagnosis import describe_error, describe_reply, quote
 
 
 def failed(reason):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.cli.output.console import UNAVAILABLE
 from sidecar.core.objects.trust import Role
+from sidecar.terminal import UNAVAILABLE
 from tests.cli.operator_session import Operator
 
 pytestmark = pytest.mark.redis

@@ -12,13 +12,13 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.follower.events import ReadPeer, WriteCommand
 from sidecar.core.lease.quorum import PeerId
-from sidecar.sync import resolver
-from sidecar.sync.redis_client import Peer, PeerError, PeerFault
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync import resolver
+from sidecar.runtime.sync.redis_client import Peer, PeerError, PeerFault
 from tests.conftest import ValkeyMaker
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
 
 TIMEOUT_MS = 5_000  # far more than these tests need, except those of the limit itself
 SHORT_MS = 100

@@ -6,10 +6,10 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.sync.redis_client import Peer, PeerError, PeerFault
-from tests.peers import ways
-from tests.peers.ways import Scene
-from tests.tls import Authority
+from sidecar.runtime.sync.redis_client import Peer, PeerError, PeerFault
+from tests.campaigns.peers import ways
+from tests.campaigns.peers.ways import Scene
+from tests.support.tls import Authority
 
 pytestmark = pytest.mark.redis
 

@@ -7,9 +7,9 @@ import ssl
 import pytest
 
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync import redis_connection
-from tests.tls import Authority, TlsServer
-from tests.valkey import HOST
+from sidecar.runtime.sync import redis_connection
+from tests.support.tls import Authority, TlsServer
+from tests.support.valkey import HOST
 
 pytestmark = pytest.mark.redis
 

@@ -6,12 +6,12 @@ import time
 
 import pytest
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers.fault import PeerError, PeerFault
-from sidecar.sync import redis_connector
-from sidecar.sync.redis_connector import BACKOFF_MS, Connector
-from sidecar.sync.resolver import Resolver
-from tests.valkey import HOST
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync import redis_connector
+from sidecar.runtime.sync.redis_connector import BACKOFF_MS, Connector
+from sidecar.runtime.sync.resolver import Resolver
+from tests.support.valkey import HOST
 
 NOWHERE = "127.0.0.9"
 LIMIT_MS = 50  # the timeout of a batch

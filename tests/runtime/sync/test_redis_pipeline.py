@@ -7,7 +7,7 @@ import pytest
 
 from sidecar.core.follower.events import ReadPeer
 from sidecar.core.peers.fault import PeerFault
-from sidecar.sync.redis_client import Peer
+from sidecar.runtime.sync.redis_client import Peer
 
 pytestmark = pytest.mark.redis
 

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from sidecar.sync.redis_client import Peer, PeerError
-from sidecar.sync.reply_timeout import ReplyTimer
+from sidecar.runtime.sync.redis_client import Peer, PeerError
+from sidecar.runtime.sync.reply_timeout import ReplyTimer
 
 LIMIT_S = 0.05
 

@@ -6,8 +6,8 @@ import threading
 
 import pytest
 
-from sidecar.sync import resolver
-from sidecar.sync.resolver import Resolver
+from sidecar.runtime.sync import resolver
+from sidecar.runtime.sync.resolver import Resolver
 
 OLD, NEW, OTHER = "127.0.0.1", "127.0.0.2", "127.0.0.3"
 

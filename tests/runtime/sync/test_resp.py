@@ -6,8 +6,8 @@ from hypothesis import strategies as st
 
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply, TooLong
-from sidecar.sync.resp import ELEMENTS_MAX, NO_REPLIES, Replies, ReplyParser
-from sidecar.sync.resp_commands import encode, encode_value
+from sidecar.runtime.sync.resp import ELEMENTS_MAX, NO_REPLIES, Replies, ReplyParser
+from sidecar.runtime.sync.resp_commands import encode, encode_value
 
 LIMIT = 100
 

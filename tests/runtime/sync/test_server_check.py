@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from sidecar.config.sections import PeerAddress
-from sidecar.sync import server_check
-from sidecar.sync.redis_client import Peer
-from tests.valkey import HOST
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync import server_check
+from sidecar.runtime.sync.redis_client import Peer
+from tests.support.valkey import HOST
 
 # Redis 8 lists its modules in arrays that are nested more deeply than any other reply.
 MODULES = b"$7\r\nmodules\r\n*1\r\n*2\r\n$4\r\nargs\r\n*0\r\n"

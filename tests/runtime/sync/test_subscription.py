@@ -6,11 +6,11 @@ from contextlib import suppress
 
 import pytest
 
-from sidecar.config.sections import PeerAddress
 from sidecar.core.peers import redis_keys
-from sidecar.sync import subscription
-from sidecar.sync.redis_client import Peer, PeerError, PeerFault
-from tests import valkey as servers
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.sync import subscription
+from sidecar.runtime.sync.redis_client import Peer, PeerError, PeerFault
+from tests.support import valkey as servers
 
 pytestmark = pytest.mark.redis
 

@@ -9,15 +9,20 @@ import pytest
 from aiohttp import ClientSession, web
 from aiohttp.test_utils import TestServer
 
-from sidecar import credentials
 from sidecar.core.log import cosignature
-from sidecar.sync import witness_client
-from sidecar.sync.witness_client import NoResponseError, WitnessClient, WitnessError, WitnessReply
-from tests import witnesses
+from sidecar.runtime.host import credentials
+from sidecar.runtime.sync import witness_client
+from sidecar.runtime.sync.witness_client import (
+    NoResponseError,
+    WitnessClient,
+    WitnessError,
+    WitnessReply,
+)
 from tests.audit.journals import KEY
 from tests.authority.test_witness_server import signed
 from tests.core.log.test_tlog_witness import proved
-from tests.tls import Authority
+from tests.support import witnesses
+from tests.support.tls import Authority
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 

@@ -5,9 +5,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.telemetry import aggregation
-from sidecar.telemetry.aggregation import Figures
-from sidecar.telemetry.series import Counter, Gauge, Histogram
+from sidecar.runtime.telemetry import aggregation
+from sidecar.runtime.telemetry.aggregation import Figures
+from sidecar.runtime.telemetry.series import Counter, Gauge, Histogram
 
 REQUESTS = "epochgate_requests_total"
 RECORDS = "epochgate_audit_records_total"

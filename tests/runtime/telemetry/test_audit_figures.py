@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.audit.sinks.sink import Sink
 from sidecar.audit.write.sequencer import Gauges
-from sidecar.telemetry.audit_figures import AuditFigures, SinkFigures
+from sidecar.runtime.telemetry.audit_figures import AuditFigures, SinkFigures
 
 
 @pytest.mark.parametrize(("protocol", "provider"), [(AuditFigures, Gauges), (SinkFigures, Sink)])

@@ -4,8 +4,8 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from sidecar.authority.issuer_driver import IssuerStatus
 from sidecar.core.objects.beat import FleetSummary
-from sidecar.telemetry.authority_metrics import AuthorityMetrics, peer_lines, state
-from tests.telemetry.test_logs import Lines
+from sidecar.runtime.telemetry.authority_metrics import AuthorityMetrics, peer_lines, state
+from tests.runtime.telemetry.test_logs import Lines
 
 
 def scrape(metrics: AuthorityMetrics) -> dict[tuple[str, ...], float]:

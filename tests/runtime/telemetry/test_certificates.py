@@ -9,19 +9,19 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import trustme
 
-from sidecar import clock, credentials
-from sidecar.config.credential_files import TlsFiles
-from sidecar.config.read import read_sidecar
-from sidecar.config.sections import Sink, WitnessAddress
 from sidecar.core.expiry import Kind
 from sidecar.core.objects.trust import Role
-from sidecar.telemetry import certificates, expiry_watch
-from sidecar.telemetry.certificates import TlsServer
-from tests import builders, rotation, tls
-from tests.config import builders as config_builders
-from tests.processes.system.test_signals import until
-from tests.telemetry.test_logs import Lines
-from tests.valkey import HOST
+from sidecar.runtime.config.credential_files import TlsFiles
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sections import Sink, WitnessAddress
+from sidecar.runtime.host import clock, credentials
+from sidecar.runtime.telemetry import certificates, expiry_watch
+from sidecar.runtime.telemetry.certificates import TlsServer
+from tests.runtime.config import builders as config_builders
+from tests.runtime.process.test_signals import until
+from tests.runtime.telemetry.test_logs import Lines
+from tests.support import builders, rotation, tls
+from tests.support.valkey import HOST
 
 TODAY = datetime.now(UTC).replace(microsecond=0)
 CA = trustme.CA()

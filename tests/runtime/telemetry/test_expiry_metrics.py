@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from sidecar.core.expiry import DAY_MS, HOUR_MS, Expiry, Kind
-from sidecar.telemetry import expiry_metrics
-from tests.paths import ROOT
+from sidecar.runtime.telemetry import expiry_metrics
+from tests.support.paths import ROOT
 
 RULES = ROOT / "deploy/prometheus/alerts.yaml"
 SOON, DAY, OVER = "EpochgateExpiresSoon", "EpochgateExpiresWithinADay", "EpochgateExpired"

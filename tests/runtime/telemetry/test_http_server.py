@@ -9,11 +9,11 @@ from types import SimpleNamespace
 import pytest
 from aiohttp import web
 
+from sidecar.audit.store.log_store_metrics import LogStoreMetrics
 from sidecar.console.server.metrics import ConsoleMetrics
-from sidecar.processes.reporting.log_store_metrics import LogStoreMetrics
-from sidecar.telemetry import http_server
-from sidecar.telemetry.series import INVALID_REQUESTS
-from tests.paths import ROOT
+from sidecar.runtime.telemetry import http_server
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS
+from tests.support.paths import ROOT
 
 
 async def _size(request):
@@ -113,8 +113,8 @@ def test_every_port_of_a_role_uses_this_server():
         for path in (ROOT / "sidecar").rglob("*.py")
         if own_server.search(path.read_text())
     }
-    stand_in_for_a_model = "sidecar/cli/local_fleet/upstream.py"
-    assert found == {"sidecar/telemetry/http_server.py", stand_in_for_a_model}
+    stand_in_for_a_model = "sidecar/deployment/local_fleet/upstream.py"
+    assert found == {"sidecar/runtime/telemetry/http_server.py", stand_in_for_a_model}
 
 
 def test_the_console_and_the_log_store_show_the_count():

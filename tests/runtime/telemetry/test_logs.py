@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from sidecar.telemetry.logs import Log, setup
+from sidecar.runtime.telemetry.logs import Log, setup
 
 
 class Lines:

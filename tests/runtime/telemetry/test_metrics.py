@@ -19,9 +19,9 @@ from sidecar.core.reason import Reason
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import MAX_BYTES, Policy
 from sidecar.core.rules.policy import parse as parse_policy
-from sidecar.telemetry.metrics import SCOPES, Metrics
-from sidecar.telemetry.series import INVALID_REQUESTS, Buckets
-from tests import builders
+from sidecar.runtime.telemetry.metrics import SCOPES, Metrics
+from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Buckets
+from tests.support import builders
 
 TERMS = LeaseTerms(ttl_ms=4000, skew_ms=500, drift_ppm=0)
 

@@ -12,12 +12,12 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import Reason
-from sidecar.proxy.context import Outcome
-from sidecar.telemetry.metrics import RESULT_OF, Metrics
-from sidecar.telemetry.observer import Observer
-from tests import builders
-from tests.telemetry.test_logs import Lines
-from tests.telemetry.test_metrics import Clock, running, scrape
+from sidecar.gate.proxy.context import Outcome
+from sidecar.runtime.telemetry.metrics import RESULT_OF, Metrics
+from sidecar.runtime.telemetry.observer import Observer
+from tests.runtime.telemetry.test_logs import Lines
+from tests.runtime.telemetry.test_metrics import Clock, running, scrape
+from tests.support import builders
 
 
 class World:

@@ -9,8 +9,8 @@ import prometheus_client
 import pytest
 
 from benchmarks.usage import rss_mib
-from sidecar.telemetry import aggregation, process_metrics
-from sidecar.telemetry.series import Counter, Gauge, Histogram
+from sidecar.runtime.telemetry import aggregation, process_metrics
+from sidecar.runtime.telemetry.series import Counter, Gauge, Histogram
 
 
 def value(series):

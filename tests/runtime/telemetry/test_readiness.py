@@ -6,10 +6,10 @@ import pytest
 
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind
 from sidecar.core.reason import Reason
-from sidecar.telemetry.readiness import local_readiness
-from sidecar.telemetry.state import describe
-from tests import builders
+from sidecar.runtime.telemetry.readiness import local_readiness
+from sidecar.runtime.telemetry.state import describe
 from tests.audit.journals import make_snapshot
+from tests.support import builders
 
 OPEN = make_snapshot()
 HALT = Hold(Reason.HALT_GLOBAL, HoldKind.STICKY, "a" * 32)

@@ -1,6 +1,6 @@
 """Counters, gauges and histograms, and their conversion for Prometheus."""
 
-from sidecar.telemetry.series import Counter, Gauge, Histogram
+from sidecar.runtime.telemetry.series import Counter, Gauge, Histogram
 
 
 def samples(series: Counter | Gauge | Histogram) -> dict[tuple[str, ...], float]:

@@ -10,9 +10,9 @@ from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.instant import Now, WallMs
 from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.reason import Reason
-from sidecar.telemetry.state import describe
-from tests import builders
-from tests.telemetry.test_metrics import half_observed, running
+from sidecar.runtime.telemetry.state import describe
+from tests.runtime.telemetry.test_metrics import half_observed, running
+from tests.support import builders
 
 
 def test_a_new_process_is_starting_and_says_why() -> None:

@@ -7,8 +7,8 @@ import aiohttp
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.processes.reporting.status_server import StatusServer
-from sidecar.telemetry import http_server, status_port
+from sidecar.gate.status.status_server import StatusServer
+from sidecar.runtime.telemetry import http_server, status_port
 
 
 class Process:

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from benchmarks.attacks import ATTACKS
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 SECONDS = 0.5
 

@@ -9,7 +9,7 @@ import pytest
 from benchmarks import bulk, idle, upstream_bulk
 from benchmarks.bulk import BulkService
 from benchmarks.load import LoadError
-from sidecar.cli.local_fleet.processes import free_ports
+from sidecar.deployment.local_fleet.processes import free_ports
 
 
 @pytest.fixture(scope="module")

@@ -11,7 +11,7 @@ from benchmarks.contestants import Contestant
 from benchmarks.events import EventService
 from benchmarks.load import LoadError
 from benchmarks.upstream_events import EVENTS, event
-from sidecar.cli.local_fleet.processes import free_ports
+from sidecar.deployment.local_fleet.processes import free_ports
 
 
 @contextmanager

@@ -16,7 +16,7 @@ from benchmarks.fleet.pods import Pod, Template
 from benchmarks.fleet.recording import split_commands
 from benchmarks.fleet.replay import TooFastError
 from benchmarks.fleet.run import Plan, Run, faults
-from sidecar.sync import resp_commands
+from sidecar.runtime.sync import resp_commands
 
 REAL = "model-0123456789abcdef"
 POD_KEY = b"eg:{bench}:pod:model:%b:nonce"

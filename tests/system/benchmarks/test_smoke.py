@@ -13,7 +13,7 @@ from benchmarks.fleet.deployment import deployed
 from benchmarks.fleet.pods import Pod
 from benchmarks.fleet.replay import replaying
 from benchmarks.fleet.run import faults
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 
 def run(*arguments: str) -> "subprocess.CompletedProcess[str]":

@@ -12,12 +12,12 @@ import time
 import traceback
 from pathlib import Path
 
-from sidecar.cli.output import console
-from tests.clients import page
-from tests.clients.callers import ENTRIES as CLIENTS
-from tests.clients.environments import PINS, MissingProgramError, write_pins
-from tests.clients.fleet import gate_fleet
-from tests.clients.servers.entries import ENTRIES as SERVERS
+from sidecar import terminal
+from tests.system.clients import page
+from tests.system.clients.callers import ENTRIES as CLIENTS
+from tests.system.clients.environments import PINS, MissingProgramError, write_pins
+from tests.system.clients.fleet import gate_fleet
+from tests.system.clients.servers.entries import ENTRIES as SERVERS
 
 ENTRIES = {entry.name: entry for entry in (*CLIENTS, *SERVERS)}
 EXAMPLES = """examples:
@@ -49,10 +49,10 @@ def attempt(entry, action):
     try:
         return action()
     except MissingProgramError as error:
-        console.print_result("not run", f"{entry.name}: {error}")
+        terminal.print_result("not run", f"{entry.name}: {error}")
     except Exception:  # noqa: BLE001 - the other entries still run
-        console.print_document(traceback.format_exc(), err=True)
-        console.print_result("failed", entry.name)
+        terminal.print_document(traceback.format_exc(), err=True)
+        terminal.print_result("failed", entry.name)
     return None
 
 
@@ -66,7 +66,7 @@ def run(entry, fleet, work, environments):
     row = attempt(entry, lambda: entry.run(fleet, folder, *environments))
     fleet.clear()
     if row is not None:
-        console.print_result(
+        terminal.print_result(
             "ok", f"{entry.name} {row.version}, {time.monotonic() - started:.0f} s"
         )
     return row
@@ -80,7 +80,7 @@ def run_all(installed):
     if all(rows.values()):
         shutil.rmtree(work)
     else:
-        console.print_text(f"The logs are in {work}.")
+        terminal.print_text(f"The logs are in {work}.")
     return {entry: row for entry, row in rows.items() if row}
 
 
@@ -93,7 +93,7 @@ def main():
     named = [ENTRIES[name] for name in dict.fromkeys(options.names or ENTRIES)]
     chosen = [entry for entry in named if not (options.small and entry.is_large)]
     if left_out := [entry.name for entry in named if entry not in chosen]:
-        console.print_text(f"Left out because of --small: {', '.join(left_out)}")
+        terminal.print_text(f"Left out because of --small: {', '.join(left_out)}")
     installed = {entry: folders for entry in chosen if (folders := install(entry)) is not None}
     passed = installed if options.install else run_all(installed)
     if others := [entry.name for entry in chosen if entry not in passed]:
@@ -101,7 +101,7 @@ def main():
     if options.page:
         page.write(ENTRIES.values(), passed)
         write_pins(environments_of(ENTRIES.values()), environments_of(passed))
-        console.print_text(f"Wrote {page.FILE}, {page.ROWS.name} and {PINS.name}.")
+        terminal.print_text(f"Wrote {page.FILE}, {page.ROWS.name} and {PINS.name}.")
 
 
 if __name__ == "__main__":

@@ -5,10 +5,10 @@ from collections.abc import Callable
 from dataclasses import dataclass, replace
 from pathlib import Path
 
-from tests.clients.conversation import Report, conversation, go_through
-from tests.clients.entry import Entry, Row
-from tests.clients.environments import Built, MissingProgramError, Python, program
-from tests.clients.stand_in import stand_in
+from tests.system.clients.conversation import Report, conversation, go_through
+from tests.system.clients.entry import Entry, Row
+from tests.system.clients.environments import Built, MissingProgramError, Python, program
+from tests.system.clients.stand_in import stand_in
 
 PROGRAMS = Path(__file__).parent / "programs"
 DEVELOPMENT = Path(sys.prefix)
@@ -101,7 +101,7 @@ def _browser(environment):
 
 def _mcp_service():
     # The import takes a second, which each process that only collects the tests would spend.
-    from tests.clients.mcp_service import mcp_service  # noqa: PLC0415
+    from tests.system.clients.mcp_service import mcp_service  # noqa: PLC0415
 
     return mcp_service()
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.clients.fleet import gate_fleet
+from tests.system.clients.fleet import gate_fleet
 
 
 @pytest.fixture(scope="package")

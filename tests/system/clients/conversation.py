@@ -21,8 +21,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from sidecar.core.reason import Reason
-from tests.clients.environments import NO_TELEMETRY
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tests.system.clients.environments import NO_TELEMETRY
 
 STEP_S = 60
 HALTED = "EG901"

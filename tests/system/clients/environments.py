@@ -14,8 +14,8 @@ from pathlib import Path
 
 import yaml
 
-from sidecar.cli.output import console
-from tests import programs
+from sidecar import terminal
+from tests.support import programs
 
 PINS = Path(__file__).with_name("pins.yaml")
 INSTALL_S = 1800
@@ -58,7 +58,7 @@ def _installed(name, identity, fill):
     with Path(f"{folder}.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (folder / "installed").exists():
-            console.print_text(f"installing {name} in {folder}", err=True)
+            terminal.print_text(f"installing {name} in {folder}", err=True)
             shutil.rmtree(folder, ignore_errors=True)
             fill(folder)
             (folder / "installed").touch()

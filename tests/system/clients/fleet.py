@@ -9,11 +9,11 @@ from urllib.parse import urlsplit
 
 import yaml
 
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.processes import HOST
-from tests.integration.forks import forked_fleets
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.deployment.local_fleet.processes import HOST
+from tests.support.paths import ROOT
+from tests.system.integration.forks import forked_fleets
 
 # The lease survives a busy machine, and the sidecar reads a halt soon.
 TIMING = Timing(ttl=30_000, skew=1000, interval=200, publish=100, poll=50, timeout=3000)

@@ -9,8 +9,8 @@ import uvicorn
 from mcp.server import MCPServer
 from mcp.server.mcpserver import Context
 
-from sidecar.cli.local_fleet.processes import HOST
-from tests.clients.stand_in import TEXT, StandIn
+from sidecar.deployment.local_fleet.processes import HOST
+from tests.system.clients.stand_in import TEXT, StandIn
 
 
 @contextmanager

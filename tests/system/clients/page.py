@@ -5,8 +5,8 @@ from pathlib import Path
 
 import yaml
 
-from tests.clients.entry import Row
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tests.system.clients.entry import Row
 
 FILE = ROOT / "docs/clients.md"
 ROWS = Path(__file__).with_name("rows.yaml")

@@ -4,13 +4,13 @@ import sys
 
 import pytest
 
-from tests import programs
-from tests.clients import __main__ as command
-from tests.clients import page
-from tests.clients.callers import CALLERS
-from tests.clients.conversation import HALTED, Report
-from tests.clients.entry import Entry, Row
-from tests.clients.environments import Built
+from tests.support import programs
+from tests.system.clients import __main__ as command
+from tests.system.clients import page
+from tests.system.clients.callers import CALLERS
+from tests.system.clients.conversation import HALTED, Report
+from tests.system.clients.entry import Entry, Row
+from tests.system.clients.environments import Built
 
 MESSAGE = "Denied by epochgate: A signed halt is in force (EG901)"
 

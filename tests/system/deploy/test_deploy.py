@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 import yaml
 
-from sidecar.cli.intercept import nftables
-from sidecar.config import read
-from tests.paths import ROOT
+from sidecar.kubernetes.intercept import nftables
+from sidecar.runtime.config import read
+from tests.support.paths import ROOT
 
 DEPLOY = ROOT / "deploy"
 PASSWORDS = {"password": "reads-only", "writer": "writes"}

@@ -7,8 +7,8 @@ from typing import Any
 
 import yaml
 
-from sidecar.config import keys
-from tests.paths import ROOT
+from sidecar.runtime.config import keys
+from tests.support.paths import ROOT
 
 DEPLOY = ROOT / "deploy"
 FOLDER = DEPLOY / "kubernetes" / "fence"

@@ -10,15 +10,15 @@ import subprocess
 import pytest
 import yaml
 
-from sidecar import clock
 from sidecar.authority.issuer_driver import IssuerStatus
 from sidecar.explain.alerts import ALERTS
-from sidecar.telemetry.authority_metrics import AuthorityMetrics
-from sidecar.telemetry.metrics import Metrics
-from tests import runbook_pages
-from tests.monitoring import queries
-from tests.paths import ROOT
+from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry.authority_metrics import AuthorityMetrics
+from sidecar.runtime.telemetry.metrics import Metrics
+from tests.campaigns.monitoring import queries
+from tests.support.paths import ROOT
 from tests.test_docs import unknown_words
+from tools import runbook_pages
 
 PROMETHEUS, GRAFANA = ROOT / "deploy/prometheus", ROOT / "deploy/grafana"
 RULES = runbook_pages.alert_rules()

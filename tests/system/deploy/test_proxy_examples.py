@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from sidecar.config import read
-from tests.paths import ROOT
+from sidecar.runtime.config import read
+from tests.support.paths import ROOT
 
 EXAMPLES = ROOT / "deploy" / "proxies"
 

@@ -16,9 +16,9 @@ import redis
 from sidecar.core.follower.events import ReadPeer
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
-from sidecar.sync.redis_client import Peer, PeerError, PeerFault
-from tests.paths import ROOT
-from tests.valkey import ValkeyServer
+from sidecar.runtime.sync.redis_client import Peer, PeerError, PeerFault
+from tests.support.paths import ROOT
+from tests.support.valkey import ValkeyServer
 
 DEPLOY = ROOT / "deploy"
 DOMAIN = "example"

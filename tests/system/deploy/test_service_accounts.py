@@ -8,14 +8,14 @@ import subprocess
 import pytest
 import redis
 
-from sidecar.cli.local_fleet.processes import valkey_server
-from sidecar.cli.output.console import CliError
 from sidecar.cli.peers import server_limits
-from sidecar.cli.scaffold import accounts
 from sidecar.core.peers.pod_keys import PodKeys
-from sidecar.sync.resp_commands import encode
-from tests.paths import ROOT
-from tests.valkey import HOST, ValkeyServer
+from sidecar.deployment.local_fleet.processes import valkey_server
+from sidecar.deployment.scaffold import accounts
+from sidecar.runtime.sync.resp_commands import encode
+from sidecar.terminal import CliError
+from tests.support.paths import ROOT
+from tests.support.valkey import HOST, ValkeyServer
 
 pytestmark = pytest.mark.redis
 

@@ -13,8 +13,8 @@ import os
 import tempfile
 from pathlib import Path
 
-from tests import long_run
-from tests.drills.harness import runner, scripts
+from tests.support import long_run
+from tests.system.drills.harness import runner, scripts
 
 LEGEND = """
 Times are seconds, for the sidecar that denied longest. `closed`: the gate had to be closed.

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from sidecar.explain import catalog
-from tests.drills.harness import runner, scripts
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from tests.system.drills.harness import runner, scripts
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 SHORT = ("peer-lost/rolled-back", "halted-after-clear")
 

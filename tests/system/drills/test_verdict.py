@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.drills.harness.load import PERIOD_S, Request
-from tests.drills.harness.verdict import Outage, combine, judge
+from tests.system.drills.harness.load import PERIOD_S, Request
+from tests.system.drills.harness.verdict import Outage, combine, judge
 
 OUTAGE = Outage(began=1, closed_from=2, closed_until=4, repaired=5, ended=20)
 

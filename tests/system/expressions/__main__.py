@@ -2,8 +2,8 @@
 
 from hypothesis import given, settings
 
-from tests import long_run
-from tests.expressions import test_agreement, test_hostile_code
+from tests.support import long_run
+from tests.system.expressions import test_agreement, test_hostile_code
 
 TESTS = {
     test_agreement.test_agrees_on_any_expression: (test_agreement.TAPES, test_agreement.WORLDS),

@@ -8,9 +8,9 @@ from enum import Enum
 from cel_expr_python import cel  # type: ignore[import-untyped]
 from cel_expr_python.ext.ext_strings import ExtStrings  # type: ignore[import-untyped]
 
-from sidecar.cli.cel import CelError, compile_expression
 from sidecar.core.rules.expression import EvaluationError, Type, lower
 from sidecar.core.rules.expression.value_types import DURATION, TIMESTAMP
+from sidecar.policy.cel import CelError, compile_expression
 
 _EPOCH = datetime.fromisoformat("1970-01-01T00:00:00Z")
 _SIMPLE = {

@@ -3,8 +3,8 @@
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
-from tests.expressions import texts
-from tests.expressions.oracle import Oracle, Verdict
+from tests.system.expressions import texts
+from tests.system.expressions.oracle import Oracle, Verdict
 
 ORACLE = Oracle(texts.NAMES)
 

@@ -4,11 +4,11 @@ import re
 
 import pytest
 
-from sidecar.cli.cel import compile_expression
-from sidecar.cli.cel.complaint import FUNCTIONS
 from sidecar.core.rules.expression import DECLARED
 from sidecar.core.rules.expression.value_types import BOOL, STRING
-from tests.paths import ROOT
+from sidecar.policy.cel import compile_expression
+from sidecar.policy.cel.complaint import FUNCTIONS
+from tests.support.paths import ROOT
 
 DOCUMENT = (ROOT / "docs" / "expressions.md").read_text("utf-8")
 NAMES = {**DECLARED, "variables.tier": STRING}

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
-from sidecar.cli.cel import CelError, compile_expression
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.expression import EvaluationError, Type, check, lower
 from sidecar.core.rules.expression.checking import COMPREHENSIONS
@@ -22,9 +21,10 @@ from sidecar.core.rules.expression.value_types import (
     TIMESTAMP_MIN_NS,
 )
 from sidecar.core.rules.policy_body import ExpressionBody
-from tests.expressions import texts
-from tests.expressions.oracle import getters, native
-from tests.expressions.texts import Tape
+from sidecar.policy.cel import CelError, compile_expression
+from tests.system.expressions import texts
+from tests.system.expressions.oracle import getters, native
+from tests.system.expressions.texts import Tape
 
 OPS = (
     *OVERLOADS, *COMPREHENSIONS, "bool", "string", "int", "duration", "timestamp", "name", "item",

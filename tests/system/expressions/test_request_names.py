@@ -10,8 +10,8 @@ from sidecar.core.request.sources import Sources
 from sidecar.core.rules.evaluation_context import GETTERS, UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.expression import DECLARED
 from sidecar.core.rules.routes import NO_ROUTES
-from sidecar.explain.replay.fixture import Fixture
-from tests.expressions.oracle import Oracle, Verdict
+from sidecar.policy.replay.fixture import Fixture
+from tests.system.expressions.oracle import Oracle, Verdict
 
 NAMES = {name: DECLARED[name] for name in ("request.model", "request.tool", "request.rpcMethod")}
 MODEL = ModelBody(

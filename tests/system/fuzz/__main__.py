@@ -5,7 +5,7 @@
     python -m tests.fuzz add NAME FILE                        keep one input for `make test`
 
 The results are in `.fuzz/NAME`. With `--keep`, the smallest set of inputs with the same coverage is
-written to `tests/fuzz/corpus`.
+written to `tests/system/fuzz/corpus`.
 """
 
 import argparse
@@ -18,11 +18,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests import long_run
-from tests.fuzz import budgets, corpus
-from tests.fuzz.targets import TARGETS
-from tests.long_run import progress, say, table
-from tests.paths import ROOT
+from tests.support import long_run
+from tests.support.long_run import progress, say, table
+from tests.support.paths import ROOT
+from tests.system.fuzz import budgets, corpus
+from tests.system.fuzz.targets import TARGETS
 
 FOLDER = ROOT / ".fuzz"
 KEPT_MAX_BYTES = 20 * 1024  # for one decoder, as text
@@ -102,7 +102,7 @@ def _options(name: str, seconds: int) -> list[str]:
 
 def _engine(name: str, options: list[str]) -> str:
     """Run until the end and show progress. Return the log."""
-    command = [sys.executable, "-m", "tests.fuzz.engine", name, *options]
+    command = [sys.executable, "-m", "tests.system.fuzz.engine", name, *options]
     lines = []
     # libFuzzer ends its process without cleaning up, so the files of a decoder are removed here.
     with tempfile.TemporaryDirectory(dir=MEMORY) as folder, subprocess.Popen(

@@ -18,9 +18,9 @@ from typing import Any
 
 import h11
 
-from tests.fuzz.mutate import request
-from tests.fuzz.tap import Disagreement, cut_up, settled, tapped
-from tests.proxy.world import WAIT_S, Received, World
+from tests.gate.proxy.world import WAIT_S, Received, World
+from tests.system.fuzz.mutate import request
+from tests.system.fuzz.tap import Disagreement, cut_up, settled, tapped
 
 ASKED = (
     b"%b /one HTTP/1.1\r\nHost: a\r\n\r\nGET /two HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"

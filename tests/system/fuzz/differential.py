@@ -1,6 +1,6 @@
 """Differential fuzzing of requests: what the proxy forwards is sent to other HTTP servers.
 
-    python -m tests.fuzz.differential [--seconds N] [--seed N]      `make fuzz-differential`
+    python -m tests.system.fuzz.differential [--seconds N] [--seed N]      `make fuzz-differential`
 
 The fuzzer sends mutated requests through the real data plane. Three checks follow:
 
@@ -31,11 +31,11 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from sidecar.core.decision.gate import Permit
-from tests.fuzz import answers, servers
-from tests.fuzz.mutate import request
-from tests.fuzz.tap import Disagreement, Tap, cut_up, settled, tapped
-from tests.paths import ROOT
-from tests.proxy.world import World, decision_id
+from tests.gate.proxy.world import World, decision_id
+from tests.support.paths import ROOT
+from tests.system.fuzz import answers, servers
+from tests.system.fuzz.mutate import request
+from tests.system.fuzz.tap import Disagreement, Tap, cut_up, settled, tapped
 
 SENTINEL = b"GET /sentinel HTTP/1.1\r\nhost: sentinel\r\nconnection: close\r\n\r\n"
 WAIT_S = 20  # for a server on a busy machine; only a server that waits for more bytes needs so long
@@ -319,7 +319,7 @@ async def serving(names: Sequence[str]) -> AsyncIterator[dict[str, int]]:
 
 async def _start(name: str) -> asyncio.subprocess.Process:
     return await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "tests.fuzz.servers", name, cwd=ROOT,
+        sys.executable, "-m", "tests.system.fuzz.servers", name, cwd=ROOT,
         stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE,
     )  # fmt: skip
 
@@ -343,7 +343,7 @@ def report(tally: Tally, names: Sequence[str]) -> str:
 
 def main(words: list[str]) -> int:
     """Return exit code 0 if all servers agreed, and 1 if not."""
-    parser = argparse.ArgumentParser(prog="python -m tests.fuzz.differential")
+    parser = argparse.ArgumentParser(prog="python -m tests.system.fuzz.differential")
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--seed", type=int, default=None)
     said = parser.parse_args(words)

@@ -3,16 +3,16 @@
 from functools import cache
 from pathlib import Path
 
-from sidecar import signer
 from sidecar.audit.format import exports
 from sidecar.audit.read import prover, verifier
 from sidecar.authority.instances import day_list
 from sidecar.core import envelope
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.host import signer
 from tests.audit.journals import KEY, make_journal
 from tests.audit_report.builders import Authority
-from tests.builders import DOMAIN
-from tests.fuzz.files import temporary_folder
+from tests.support.builders import DOMAIN
+from tests.system.fuzz.files import temporary_folder
 
 RECORDS = 4
 NAME = "chat-0123456789abcdef"

@@ -8,20 +8,20 @@
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.routes import UpstreamAddress
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.body_decoder import (
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.body_decoder import (
     BodyDecoder,
     BodyLimits,
     CloseDelimitedDecoder,
     choose_decoder,
 )
-from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
-from sidecar.proxy.http1.response_parser import ResponseHead, ResponseParser
-from sidecar.proxy.response import Response
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
+from sidecar.gate.proxy.http1.response_parser import ResponseHead, ResponseParser
+from sidecar.gate.proxy.response import Response
+from sidecar.runtime.config.sections import Limits
 
 # Small limits, so that short inputs reach them.
 LIMITS = Limits(

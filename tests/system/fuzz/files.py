@@ -12,16 +12,16 @@ import yaml
 
 from sidecar.audit.read import tail, verifier
 from sidecar.audit.write import recovery
-from sidecar.config.keys import API_VERSION, AUTHORITY, KINDS, SIDECAR
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import Loaded, read_any
-from sidecar.config.sections import AuthorityConfig
 from sidecar.core.peers.fault import PeerError, PeerFault
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
-from sidecar.sync.resp import Replies, ReplyParser
+from sidecar.runtime.config.keys import API_VERSION, AUTHORITY, KINDS, SIDECAR
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import Loaded, read_any
+from sidecar.runtime.config.sections import AuthorityConfig
+from sidecar.runtime.sync.resp import Replies, ReplyParser
 from tests.audit.journals import KEY, make_journal
-from tests.fuzz.exchanges import pieces_of
+from tests.system.fuzz.exchanges import pieces_of
 
 RECORDS, SIGNED = 6, 4
 REPLY_MAX_BYTES = 512

@@ -17,8 +17,8 @@ from starlette.requests import Request
 from sidecar.core.request.body.decompression import PIECE_MAX_BYTES, Decompressor
 from sidecar.core.request.body.form_fields import FormScanner
 from sidecar.core.request.body.problem import UnreadableError
-from tests.fuzz.exchanges import pieces_of
-from tests.fuzz.mutate import blindly
+from tests.system.fuzz.exchanges import pieces_of
+from tests.system.fuzz.mutate import blindly
 
 if sys.version_info >= (3, 14):
     from compression import zstd

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from sidecar.core.request.body import json_fields, json_parts
 from sidecar.core.request.body.json_fields import JsonFields
 from sidecar.core.request.body.problem import UnreadableError
-from tests.fuzz.exchanges import pieces_of
+from tests.system.fuzz.exchanges import pieces_of
 
 NAMES = ("model", "kinds", "params.name", "params.task.id", "tools.*.model")
 FIELDS = JsonFields(NAMES, has_batches=True)

@@ -4,19 +4,19 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from sidecar import saved_text
-from sidecar.cli.check import inventory
-from sidecar.cli.check.proxies import directives
-from sidecar.cli.check.proxies import documents as proxy_documents
 from sidecar.cli.inject import documents
-from sidecar.cli.manifests import loader, manifest
-from sidecar.cli.manifests.manifest import ResourceError
-from sidecar.cli.manifests.schema import KINDS, schema
-from sidecar.cli.output.console import CliError
-from sidecar.cli.policy.formatter.formatter import UnformattableError, format_manifest
 from sidecar.cli.policy.replay.access_log import json_lines
-from sidecar.config.problem import PROBLEMS_MAX
-from tests.fuzz.files import temporary_folder
+from sidecar.deployment import inventory
+from sidecar.deployment.proxy_checks import directives
+from sidecar.deployment.proxy_checks import documents as proxy_documents
+from sidecar.policy.formatter.formatter import UnformattableError, format_manifest
+from sidecar.policy.manifests import loader, manifest
+from sidecar.policy.manifests.manifest import ResourceError
+from sidecar.policy.manifests.schema import KINDS, schema
+from sidecar.runtime.config.problem import PROBLEMS_MAX
+from sidecar.runtime.host import saved_text
+from sidecar.terminal import CliError
+from tests.system.fuzz.files import temporary_folder
 
 POD = b"""\
 apiVersion: v1

@@ -13,14 +13,14 @@ from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects import report
 from sidecar.core.request import parent_decision
-from sidecar.proxy.websocket.frames import FrameTracker
-from sidecar.telemetry import certificates
+from sidecar.gate.proxy.websocket.frames import FrameTracker
+from sidecar.runtime.telemetry import certificates
 from tests.audit.journals import INSTANCE, SIGNER
-from tests.builders import NOW
-from tests.fuzz import files
-from tests.fuzz.exchanges import pieces_of
-from tests.fuzz.objects import accepted
-from tests.proxy.websocket.tunnels import CLOSE, frame
+from tests.gate.proxy.websocket.tunnels import CLOSE, frame
+from tests.support.builders import NOW
+from tests.system.fuzz import files
+from tests.system.fuzz.exchanges import pieces_of
+from tests.system.fuzz.objects import accepted
 
 FRAMES = tuple(
     frame(b"a", 0x01, masked=masked) + frame(b"", 0x89, masked=masked)

@@ -34,9 +34,9 @@ from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy import DENY_ALL
 from sidecar.fence import check as fence
-from sidecar.signer import sign
-from tests import builders, covering
-from tests.builders import DOMAIN, NOW, signer, signers
+from sidecar.runtime.host.signer import sign
+from tests.support import builders, covering
+from tests.support.builders import DOMAIN, NOW, signer, signers
 
 T = TypeVar("T")
 

@@ -14,9 +14,9 @@ from sidecar.core.objects import beat, fleet_leaves, short_beat
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
-from tests import builders
-from tests.builders import DOMAIN
-from tests.fuzz.objects import BEAT, TERMS, TRUST
+from tests.support import builders
+from tests.support.builders import DOMAIN
+from tests.system.fuzz.objects import BEAT, TERMS, TRUST
 
 PEER = PeerId("a")
 READS, READ_MS, BATCH_MS = 3, 100, 10

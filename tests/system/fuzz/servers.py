@@ -1,6 +1,6 @@
 """HTTP servers of other projects. Each response tells how the server has understood its request.
 
-    python -m tests.fuzz.servers NAME      prints its port, and serves until its input ends
+    python -m tests.system.fuzz.servers NAME      prints its port, and serves until its input ends
 
 Every response is a `200` without a body, so HEAD works as well. Its header `x-seen` is base64 of
 JSON with method, target, headers, and size and SHA-256 of the body.

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
 from typing import SupportsIndex, cast
 
-from sidecar.config import sections
-from tests.proxy.world import Service, World
+from sidecar.runtime.config import sections
+from tests.gate.proxy.world import Service, World
 
 QUIET_TURNS = 12  # turns of the event loop; a whole exchange takes about six
 

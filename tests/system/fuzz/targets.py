@@ -16,10 +16,10 @@ from sidecar.core.issuer import state
 from sidecar.core.objects import epoch, trust
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
-from tests import builders, covering
 from tests.cli.written import POLICY, ROUTES
-from tests.config.builders import AUTHORITY, SIDECAR
-from tests.fuzz import (
+from tests.runtime.config.builders import AUTHORITY, SIDECAR
+from tests.support import builders, covering
+from tests.system.fuzz import (
     evidence,
     exchanges,
     files,
@@ -30,7 +30,7 @@ from tests.fuzz import (
     objects,
     pods,
 )
-from tests.fuzz.objects import EPOCH, TRUST
+from tests.system.fuzz.objects import EPOCH, TRUST
 
 Words = tuple[bytes, ...]
 

@@ -5,11 +5,11 @@ from typing import Any
 
 import pytest
 
-from tests.fuzz import answers, differential, servers
-from tests.fuzz.differential import Meant, Tally, View, judge, read_forwarded
-from tests.fuzz.mutate import REQUEST_MUTATIONS
-from tests.fuzz.tap import Disagreement, Tap, tapped
-from tests.proxy.world import MemoryRecorder
+from tests.gate.proxy.world import MemoryRecorder
+from tests.system.fuzz import answers, differential, servers
+from tests.system.fuzz.differential import Meant, Tally, View, judge, read_forwarded
+from tests.system.fuzz.mutate import REQUEST_MUTATIONS
+from tests.system.fuzz.tap import Disagreement, Tap, tapped
 
 SEED = 1
 CASES = 500

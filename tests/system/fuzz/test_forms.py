@@ -5,7 +5,7 @@ import random
 import pytest
 
 from sidecar.core.request.body import decompression, form_fields
-from tests.fuzz import forms
+from tests.system.fuzz import forms
 
 
 def test_the_seeds_are_read():

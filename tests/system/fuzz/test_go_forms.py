@@ -10,9 +10,9 @@ import subprocess
 from base64 import b64decode, b64encode
 from pathlib import Path
 
-from tests.fuzz import forms
-from tests.fuzz.mutate import blindly
-from tests.programs import require
+from tests.support.programs import require
+from tests.system.fuzz import forms
+from tests.system.fuzz.mutate import blindly
 
 SOURCE = Path(__file__).parent / "go_forms" / "main.go"
 

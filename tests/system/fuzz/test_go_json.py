@@ -10,10 +10,10 @@ import subprocess
 from base64 import b64decode, b64encode
 from pathlib import Path
 
-from tests.fuzz import json_bodies
-from tests.fuzz.mutate import blindly
-from tests.fuzz.targets import TARGETS
-from tests.programs import require
+from tests.support.programs import require
+from tests.system.fuzz import json_bodies
+from tests.system.fuzz.mutate import blindly
+from tests.system.fuzz.targets import TARGETS
 
 SOURCE = Path(__file__).parent / "go_json" / "main.go"
 

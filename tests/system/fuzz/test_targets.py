@@ -14,17 +14,17 @@ from pathlib import Path
 import pytest
 
 from sidecar.audit.read import verifier
-from sidecar.config.read import read_any
-from sidecar.config.sections import Limits
 from sidecar.core import canonical, envelope
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1 import header_names, serializer
-from sidecar.proxy.http1.request_parser import RequestParser
-from tests.fuzz import budgets, corpus, exchanges, files, objects, pods
-from tests.fuzz.exchanges import read_requests
-from tests.fuzz.mutate import blindly
-from tests.fuzz.targets import TARGETS
-from tests.paths import ROOT
+from sidecar.gate.proxy.http1 import header_names, serializer
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.runtime.config.read import read_any
+from sidecar.runtime.config.sections import Limits
+from tests.support.paths import ROOT
+from tests.system.fuzz import budgets, corpus, exchanges, files, objects, pods
+from tests.system.fuzz.exchanges import read_requests
+from tests.system.fuzz.mutate import blindly
+from tests.system.fuzz.targets import TARGETS
 
 CORPUS_MAX_BYTES = 400 * 1024
 

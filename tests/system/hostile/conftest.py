@@ -3,8 +3,8 @@
 import asyncio
 from collections.abc import Callable
 
-from tests.compiled import LOOPS
-from tests.integration.conftest import forks, peers, service, shared_valkeys, world
+from tests.support.compiled import LOOPS
+from tests.system.integration.conftest import forks, peers, service, shared_valkeys, world
 
 __all__ = ["forks", "peers", "service", "shared_valkeys", "world"]
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from types import FrameType
 
 import sidecar
-from tests.proxy.world import World, request
+from tests.gate.proxy.world import World, request
 
 OURS = str(Path(sidecar.__file__).parent)
 READ_BYTES = 256 * 1024  # one read of an event loop

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from sidecar.core import canonical
-from sidecar.processes.system import fd_limit
-from sidecar.proxy.connection_limit import DENIALS_MAX
-from tests import builders
-from tests.integration.harness import HOST, LIMIT_S, World
+from sidecar.gate import fd_limit
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S, World
 
 WARM = 0  # the default of warmConnections
 # The process starts with other limits, and its own event loop meets the attack.

@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.proxy.connection_limit import DENIALS_MAX, EVICTIONS_MAX
-from sidecar.proxy.server import TURN_LINES
-from tests.hostile.measure import READ_BYTES, Buffers, counted, served
-from tests.proxy.world import OK, Client, Received, World, request, running
+from sidecar.gate.proxy.connection_limit import DENIALS_MAX, EVICTIONS_MAX
+from sidecar.gate.proxy.server import TURN_LINES
+from tests.gate.proxy.world import OK, Client, Received, World, request, running
+from tests.system.hostile.measure import READ_BYTES, Buffers, counted, served
 
 HEAD_BYTES = 32 * 1024  # the default of limits.head
 GET = request("GET")

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.hostile.measure import served
-from tests.proxy.world import Client, World, request, running
+from tests.gate.proxy.world import Client, World, request, running
+from tests.system.hostile.measure import served
 
 MANY = 50
 

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from tests.http import readme
+from tests.system.http import readme
 
 
 def main() -> None:

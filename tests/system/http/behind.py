@@ -1,9 +1,9 @@
 """An upstream that counts every byte, and accepts requests only as the proxy writes them.
 
-The upstream in `tests/proxy/world.py` reads streams, where a reset hides the bytes before it. This
-one counts each byte as it reads it from the socket. It reports anything that the proxy's serializer
-would not write, so a test fails if an unusual byte is forwarded, even if the test doesn't look for
-it.
+The upstream in `tests/gate/proxy/world.py` reads streams, where a reset hides the bytes before it.
+This one counts each byte as it reads it from the socket. It reports anything that the proxy's
+serializer would not write, so a test fails if an unusual byte is forwarded, even if the test
+doesn't look for it.
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from socket import SO_LINGER, SOL_SOCKET
 from typing import cast
 
-from tests.proxy.world import OK, Received, Service
+from tests.gate.proxy.world import OK, Received, Service
 
 # An address that only this process uses. A port that another test has just closed may still get
 # connections from its clients, and every byte that arrives here is counted.

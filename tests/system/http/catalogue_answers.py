@@ -5,7 +5,7 @@ Source: RFC 9112 sections 4; 6 and 7; RFC 9110 sections 6.4.1; 9.3.2 and 15.2 to
 from dataclasses import dataclass
 from typing import Literal
 
-from tests.http.rows import Row, get, lines, post, refused
+from tests.system.http.rows import Row, get, lines, post, refused
 
 Ends = Literal["", "close", "reset"]
 OK = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"

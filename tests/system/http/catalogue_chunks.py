@@ -4,8 +4,8 @@ Source: RFC 9112 sections 7.1 and 7.1.1 to 7.1.3; RFC 9110 section 6.5."""
 
 from dataclasses import replace
 
-from tests.http.rows import LAST, Row, chunked, chunks, forwarded, get, sent
-from tests.http.rows import refused as refused_input
+from tests.system.http.rows import LAST, Row, chunked, chunks, forwarded, get, sent
+from tests.system.http.rows import refused as refused_input
 
 BAD = "400 EG001"
 TOO_LARGE = "413 EG004"

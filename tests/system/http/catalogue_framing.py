@@ -2,7 +2,7 @@
 
 Source: RFC 9112 sections 6.1 to 6.3 and 7; RFC 9110 sections 5.6.1 and 8.6."""
 
-from tests.http.rows import CODED, LAST, Row, chunked, forwarded, get, post, refused, sent
+from tests.system.http.rows import CODED, LAST, Row, chunked, forwarded, get, post, refused, sent
 
 BAD = "400 EG001"
 TOO_LARGE = "413 EG004"

@@ -2,7 +2,7 @@
 
 Source: RFC 9110 sections 7.6.1; 7.8 and 10.1.1; RFC 9112 section 9; RFC 9931."""
 
-from tests.http.rows import CODED, Row, forwarded, get, lines, post, refused, sent
+from tests.system.http.rows import CODED, Row, forwarded, get, lines, post, refused, sent
 
 BAD = "400 EG001"
 NEVER = "405 EG006"

@@ -2,7 +2,7 @@
 
 Source: RFC 9112 sections 2.2; 5 and 5.2; RFC 9110 sections 5.1; 5.5 and 5.6.2."""
 
-from tests.http.rows import Row, forwarded, get, lines, refused, sent
+from tests.system.http.rows import Row, forwarded, get, lines, refused, sent
 
 BAD = "400 EG001"
 TOO_MUCH = "431 EG003"

@@ -4,7 +4,7 @@ Source: RFC 9112 sections 2.3; 3 and 3.2; RFC 9110 sections 4.2; 7.2 and 9; RFC 
 
 from dataclasses import replace
 
-from tests.http.rows import SERVICE, Row, Sent, forwarded, get, lines, refused, sent
+from tests.system.http.rows import SERVICE, Row, Sent, forwarded, get, lines, refused, sent
 
 BAD = "400 EG001"
 TOO_LONG = "414 EG002"

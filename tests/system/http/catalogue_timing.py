@@ -15,12 +15,12 @@ from pathlib import Path
 
 from sidecar.core.reason import Reason
 from tests.audit.journals import make_recorder, open_journal
-from tests.http.catalogue_hops import HELLO
-from tests.http.rows import chunks, get, post
-from tests.proxy.streams import streaming
-from tests.proxy.world import HOUR_MS, OK, Client, Received, World, request, running
+from tests.gate.proxy.streams import streaming
+from tests.gate.proxy.world import HOUR_MS, OK, Client, Received, World, request, running
+from tests.system.http.catalogue_hops import HELLO
+from tests.system.http.rows import chunks, get, post
 
-ELSEWHERE = "tests/hostile/test_descriptors.py"
+ELSEWHERE = "tests/system/hostile/test_descriptors.py"
 HOUR = HOUR_MS
 GET = get()
 POST = post("Content-Length: 3", body="abc")

@@ -1,5 +1,5 @@
 """Runs each row of the catalogue on both event loops that are supported."""
 
-from tests.proxy.conftest import pytest_asyncio_loop_factories
+from tests.gate.proxy.conftest import pytest_asyncio_loop_factories
 
 __all__ = ["pytest_asyncio_loop_factories"]

@@ -15,14 +15,14 @@ from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Any, cast
 
-from sidecar.config import sections
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Denial, Permit
 from sidecar.core.rules import policy, routes
-from tests.http.behind import ADDRESS, PROBE, Behind, Seen, turn
-from tests.http.catalogue_target import ODD_PATHS
-from tests.http.rows import SERVICE, Row, Sent, get
-from tests.proxy.world import WAIT_S, World
+from sidecar.runtime.config import sections
+from tests.gate.proxy.world import WAIT_S, World
+from tests.system.http.behind import ADDRESS, PROBE, Behind, Seen, turn
+from tests.system.http.catalogue_target import ODD_PATHS
+from tests.system.http.rows import SERVICE, Row, Sent, get
 
 BYTE_BY_BYTE_MAX = 3000  # larger inputs are split into many pieces of random size instead
 PIECES = 60

@@ -4,10 +4,10 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from tests.http.behind import OK, PROBE, PROBED, Seen, turn
-from tests.http.catalogue_answers import AnswerRow
-from tests.http.observe import PROBE_REQUEST, Answer, behind, read_answers, settled
-from tests.proxy.world import WAIT_S, Client, World
+from tests.gate.proxy.world import WAIT_S, Client, World
+from tests.system.http.behind import OK, PROBE, PROBED, Seen, turn
+from tests.system.http.catalogue_answers import AnswerRow
+from tests.system.http.observe import PROBE_REQUEST, Answer, behind, read_answers, settled
 
 OURS = (b"x-epochgate-decision", b"x-epochgate-epoch", b"x-epochgate-decision-id")
 

@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from tests.http import catalogue_answers, observe, observe_answers
-from tests.http.catalogue_answers import AnswerRow
-from tests.http.catalogue_timing import ROWS as TIMED
-from tests.http.catalogue_timing import TimedRow
-from tests.http.observe import Outcome
-from tests.http.observe_answers import AnswerOutcome
-from tests.http.requests import ROWS as REQUESTS
-from tests.http.rows import Row
+from tests.system.http import catalogue_answers, observe, observe_answers
+from tests.system.http.catalogue_answers import AnswerRow
+from tests.system.http.catalogue_timing import ROWS as TIMED
+from tests.system.http.catalogue_timing import TimedRow
+from tests.system.http.observe import Outcome
+from tests.system.http.observe_answers import AnswerOutcome
+from tests.system.http.requests import ROWS as REQUESTS
+from tests.system.http.rows import Row
 
 README = Path(__file__).parent / "README.md"
 SHOWN_MAX = 140  # shown of an input; of a longer one, its beginning and its end

@@ -5,9 +5,9 @@ Each row is one test. It runs in one piece, byte by byte, and in random pieces.
 
 import pytest
 
-from tests.http.catalogue_answers import ROWS, AnswerRow
-from tests.http.observe import running, ways
-from tests.http.observe_answers import CUT, expected, outcome
+from tests.system.http.catalogue_answers import ROWS, AnswerRow
+from tests.system.http.observe import running, ways
+from tests.system.http.observe_answers import CUT, expected, outcome
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.id)

@@ -7,8 +7,8 @@ from asyncio.subprocess import DEVNULL, PIPE
 
 import pytest
 
-from tests.http.observe import behind, running
-from tests.valkey import free_port
+from tests.support.valkey import free_port
+from tests.system.http.observe import behind, running
 
 START_S = 25  # for a Java process on a busy machine
 JAVA = """

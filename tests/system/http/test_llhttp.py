@@ -7,15 +7,15 @@ update, the trap has changed: review the parsers before you change the pinned ve
 import pytest
 from httptools import HttpParserUpgrade, HttpRequestParser, HttpResponseParser
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser
-from sidecar.proxy.http1.response_parser import ResponseParser
-from sidecar.proxy.response import Response
-from tests.http.catalogue_answers import EVIL, OK
-from tests.http.observe import Outcome, outcome, running
-from tests.http.rows import Row, Sent, chunked, chunks, get, post, sent
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.gate.proxy.response import Response
+from sidecar.runtime.config.sections import Limits
+from tests.system.http.catalogue_answers import EVIL, OK
+from tests.system.http.observe import Outcome, outcome, running
+from tests.system.http.rows import Row, Sent, chunked, chunks, get, post, sent
 
 BOUNDS = BodyLimits(64, 4096)
 

@@ -4,14 +4,22 @@ import random
 
 import pytest
 
-from sidecar.proxy.downstream import DownstreamConnection
-from tests.http.catalogue_answers import ROWS as ANSWERS
-from tests.http.catalogue_chunks import ROWS as CHUNKS
-from tests.http.observe import exchanged, expected, outcome, read_answers, running, settled, ways
-from tests.http.observe_answers import expected as expected_answer
-from tests.http.observe_answers import outcome as answer_outcome
-from tests.http.requests import ROWS
-from tests.http.rows import get
+from sidecar.gate.proxy.downstream import DownstreamConnection
+from tests.system.http.catalogue_answers import ROWS as ANSWERS
+from tests.system.http.catalogue_chunks import ROWS as CHUNKS
+from tests.system.http.observe import (
+    exchanged,
+    expected,
+    outcome,
+    read_answers,
+    running,
+    settled,
+    ways,
+)
+from tests.system.http.observe_answers import expected as expected_answer
+from tests.system.http.observe_answers import outcome as answer_outcome
+from tests.system.http.requests import ROWS
+from tests.system.http.rows import get
 
 SMALL_MAX_BYTES = 3000
 SMALL = [row for row in ROWS if len(row.data) < SMALL_MAX_BYTES]

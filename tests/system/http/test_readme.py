@@ -1,6 +1,6 @@
 """README.md shows all rows with their expected results."""
 
-from tests.http import readme
+from tests.system.http import readme
 
 
 def test_the_readme_contains_the_tables_of_the_catalogue() -> None:

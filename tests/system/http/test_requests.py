@@ -8,9 +8,9 @@ from dataclasses import replace
 
 import pytest
 
-from tests.http.observe import expected, outcome, running, ways
-from tests.http.requests import ROWS
-from tests.http.rows import Row
+from tests.system.http.observe import expected, outcome, running, ways
+from tests.system.http.requests import ROWS
+from tests.system.http.rows import Row
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row.id)

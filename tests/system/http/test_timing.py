@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.http.catalogue_timing import ELSEWHERE, ROWS, TimedRow
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tests.system.http.catalogue_timing import ELSEWHERE, ROWS, TimedRow
 
 HERE = tuple(row for row in ROWS if row.run is not None)
 

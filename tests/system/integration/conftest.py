@@ -7,9 +7,9 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from tests.integration.forks import Forks
-from tests.integration.harness import Hand, Service, Sidecar, World
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.forks import Forks
+from tests.system.integration.harness import Hand, Service, Sidecar, World
 
 
 @pytest.fixture(scope="session")

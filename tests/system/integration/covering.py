@@ -13,7 +13,7 @@ from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat, report
 from sidecar.core.objects.report import Report
 from sidecar.core.peers import redis_keys
-from tests import covering
+from tests.support import covering
 
 Choose = Callable[[str, list[Report]], str | None]
 Lie = Callable[[int, bytes], bytes | None]

@@ -1,6 +1,6 @@
 """Start `epochgate` as a fork of a process that has already imported it.
 
-    python -m tests.integration.forks DESCRIPTOR MODULE...
+    python -m tests.system.integration.forks DESCRIPTOR MODULE...
 
 Importing is nearly all that a start costs, and the tests start hundreds of processes. A fork runs
 `main` of `sidecar/__main__.py` with the arguments, environment, folder and output of the caller,
@@ -26,7 +26,7 @@ from pathlib import Path
 
 import pytest
 
-SIDECAR = ("sidecar.__main__", "sidecar.processes.sidecar")
+SIDECAR = ("sidecar.__main__", "sidecar.gate.run")
 REQUEST_BYTES = 65_536
 DESCRIPTORS_MAX = 1024
 
@@ -77,7 +77,7 @@ class Forks:
     def __init__(self, modules=SIDECAR):
         self._channel, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:
-            command = [sys.executable, "-m", "tests.integration.forks", str(theirs.fileno())]
+            command = [sys.executable, "-m", "tests.system.integration.forks", str(theirs.fileno())]
             self._child = subprocess.Popen([*command, *modules], pass_fds=[theirs.fileno()])
 
     def start(self, arguments, output, errors=None, folder=None, variables=None):
@@ -111,11 +111,14 @@ def forked_fleets(*modules):
     Args:
         modules: Names of further modules that the forks need.
     """
-    from sidecar.cli.local_fleet import fleet, processes  # noqa: PLC0415 (not in the server)
     from sidecar.cli.main import COMMANDS  # noqa: PLC0415
+    from sidecar.deployment.local_fleet import (
+        fleet,
+        processes,
+    )
 
     commands = [place.partition(":")[0] for place, _ in COMMANDS.values()]
-    forks = Forks([*SIDECAR, "sidecar.processes.authority", *commands, *modules])
+    forks = Forks([*SIDECAR, "sidecar.authority.run", *commands, *modules])
     epochgate = [str(part) for part in processes.epochgate()]
     spawn = processes.spawn
 

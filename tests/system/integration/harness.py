@@ -25,17 +25,17 @@ import msgspec
 from aiohttp import web
 from redis import Redis
 
-from sidecar import clock
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.configuration import Timing
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.integration.covering import Covering  # noqa: TC001 - read where tests look
-from tests.integration.forks import Forked, Forks
-from tests.valkey import HOST, ValkeyServer
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.valkey import HOST, ValkeyServer
+from tests.system.integration.covering import Covering  # noqa: TC001 - read where tests look
+from tests.system.integration.forks import Forked, Forks
 
 TTL_MS = 1_500
 SKEW_MS = 200

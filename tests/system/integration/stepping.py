@@ -1,6 +1,6 @@
 """Run a sidecar whose wall clock is wrong by as many milliseconds as a file says.
 
-    STEPPING=FILE python -m tests.integration.stepping --config FILE
+    STEPPING=FILE python -m tests.system.integration.stepping --config FILE
 
 The program is unmodified except for its clock; the machine's clock is left alone.
 """
@@ -9,8 +9,8 @@ import os
 import sys
 from pathlib import Path
 
-from sidecar import clock
 from sidecar.core.instant import Now, WallMs
+from sidecar.runtime.host import clock
 
 
 def step(path: Path) -> None:
@@ -27,6 +27,6 @@ def step(path: Path) -> None:
 
 if __name__ == "__main__":
     step(Path(os.environ["STEPPING"]))
-    from sidecar.processes.run import run_main
+    from sidecar.roles import run_main
 
     run_main(["sidecar", *sys.argv[1:]])

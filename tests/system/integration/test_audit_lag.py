@@ -5,17 +5,17 @@ import asyncio
 import aiohttp
 import pytest
 
-from sidecar import clock
-from sidecar.config import sections
 from sidecar.core.decision.gate import Gate, Permit
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import BootNs, WallMs
 from sidecar.core.lease.lease import Lease
 from sidecar.core.reason import Reason
-from sidecar.proxy.server import Server
-from tests import builders
-from tests.integration.harness import HOST, World
-from tests.integration.reasons import produces
+from sidecar.gate.proxy.server import Server
+from sidecar.runtime.config import sections
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.system.integration.harness import HOST, World
+from tests.system.integration.reasons import produces
 
 
 @produces(Reason.AUDIT_BACKPRESSURE)

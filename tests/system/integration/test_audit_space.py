@@ -10,12 +10,12 @@ import pytest
 from sidecar.audit.format import segments
 from sidecar.audit.read import journal_set
 from sidecar.core.reason import Reason
-from tests import mounted
-from tests.integration.harness import LIMIT_S, Sidecar
-from tests.integration.reasons import produces
-from tests.upgrade import releases
-from tests.upgrade.releases import CURRENT
-from tests.valkey import HOST
+from tests.campaigns.upgrade import releases
+from tests.campaigns.upgrade.releases import CURRENT
+from tests.support import mounted
+from tests.support.valkey import HOST
+from tests.system.integration.harness import LIMIT_S, Sidecar
+from tests.system.integration.reasons import produces
 
 SMALL = {"segmentSize": "64KiB", "diskBudget": "512KiB", "retention": "1h"}
 PADDED = "/v1/chat/" + "x" * 500  # for longer records

@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from tests.integration.harness import LIMIT_S
-from tests.integration.test_audit_space import command
-from tests.upgrade import releases
-from tests.valkey import HOST, free_port
+from tests.campaigns.upgrade import releases
+from tests.support.valkey import HOST, free_port
+from tests.system.integration.harness import LIMIT_S
+from tests.system.integration.test_audit_space import command
 
 SMALL = {"segmentSize": "64KiB", "diskBudget": "768KiB"}
 FLOOD = 800  # with a record for each, these denials need more than the budget

@@ -1,21 +1,21 @@
 """Every reason has a test that produces it."""
 
-import tests.integration.test_audit_lag
-import tests.integration.test_audit_space
-import tests.integration.test_exchange_reasons
-import tests.integration.test_fleet_reasons
-import tests.integration.test_integrity
-import tests.integration.test_listen
-import tests.integration.test_memory
-import tests.integration.test_mirror
-import tests.integration.test_parents
-import tests.integration.test_reasons
-import tests.integration.test_scopes
-import tests.integration.test_trust_reasons
-import tests.integration.test_witness  # noqa: F401 - importing them fills the list
+import tests.system.integration.test_audit_lag
+import tests.system.integration.test_audit_space
+import tests.system.integration.test_exchange_reasons
+import tests.system.integration.test_fleet_reasons
+import tests.system.integration.test_integrity
+import tests.system.integration.test_listen
+import tests.system.integration.test_memory
+import tests.system.integration.test_mirror
+import tests.system.integration.test_parents
+import tests.system.integration.test_reasons
+import tests.system.integration.test_scopes
+import tests.system.integration.test_trust_reasons
+import tests.system.integration.test_witness  # noqa: F401 - importing them fills the list
 from sidecar.core.reason import Reason
-from tests.integration.reasons import PRODUCED
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tests.system.integration.reasons import PRODUCED
 
 PAGE = ROOT / "docs" / "reasons.md"
 

@@ -9,9 +9,9 @@ from contextlib import suppress
 import pytest
 
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.reasons import produces
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 # The upstream shares an event loop with the authority, and can block it for over a second.
 pytestmark = pytest.mark.trust(ttl_ms=20_000)

@@ -9,9 +9,9 @@ from sidecar.core import canonical
 from sidecar.core.canonical import Json
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy
-from tests import builders, clauses
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.reasons import produces
+from tests.support import builders, clauses
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 CHAT = "/v1/chat/completions"
 SMALL: Json = [

@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from sidecar import clock
 from sidecar.audit.format import checkpoints, segments
 from sidecar.core.follower import state as accepted
 from sidecar.core.log.merkle import Tree, leaf_hash
@@ -18,10 +17,11 @@ from sidecar.core.objects.epoch import Telemetry
 from sidecar.core.objects.report import Report
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.integration.covering import Covering, forged, latest
-from tests.integration.harness import TTL_MS, World
-from tests.integration.reasons import produces
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.system.integration.covering import Covering, forged, latest
+from tests.system.integration.harness import TTL_MS, World
+from tests.system.integration.reasons import produces
 
 NONCE = {"sync__freshness": "nonce"}
 BOTH = {"sync__freshness": "both"}
@@ -268,7 +268,7 @@ def stepping(world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> P
     """Run a sidecar whose wall clock is wrong by as many milliseconds as this file says."""
     path = tmp_path / "off"
     monkeypatch.setenv("STEPPING", str(path))
-    world.sidecar.program = ("-m", "tests.integration.stepping")
+    world.sidecar.program = ("-m", "tests.system.integration.stepping")
     return path
 
 

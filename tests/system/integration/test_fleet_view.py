@@ -14,17 +14,17 @@ import aiohttp
 import pytest
 from click.testing import CliRunner, Result
 
-from sidecar.cli.local_fleet import configuration
 from sidecar.cli.main import epochgate
-from sidecar.cli.output.console import TIMED_OUT
 from sidecar.core.objects import report
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
-from tests.integration import test_audit_space as space
-from tests.integration import test_integrity as integrity
-from tests.integration import test_memory as memory
-from tests.integration import test_witness as witness
-from tests.integration.harness import HOST, LIMIT_S, World
+from sidecar.deployment.local_fleet import configuration
+from sidecar.terminal import TIMED_OUT
+from tests.system.integration import test_audit_space as space
+from tests.system.integration import test_integrity as integrity
+from tests.system.integration import test_memory as memory
+from tests.system.integration import test_witness as witness
+from tests.system.integration.harness import HOST, LIMIT_S, World
 
 package = integrity.package
 
@@ -299,7 +299,7 @@ async def test_a_clock_that_is_ahead_is_named(
 ) -> None:
     (tmp_path / "off").write_text("3000")
     monkeypatch.setenv("STEPPING", str(tmp_path / "off"))
-    world.sidecar.program = ("-m", "tests.integration.stepping")
+    world.sidecar.program = ("-m", "tests.system.integration.stepping")
     await start(world)
     await until_report(world, lambda body: "clock-wrong" in body.counters)
     assert (await world.ask())[0] == 503

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.forks import Forks
-from tests.integration.harness import LIMIT_S, World
+from tests.system.integration.forks import Forks
+from tests.system.integration.harness import LIMIT_S, World
 
 
 def test_a_fork_behaves_like_a_new_interpreter(

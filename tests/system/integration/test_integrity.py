@@ -17,12 +17,12 @@ import msgspec
 import pytest
 
 import sidecar
-from sidecar.config import fingerprint
-from sidecar.config.read import read_sidecar
 from sidecar.core.objects.epoch import NO_DEMANDS
 from sidecar.core.reason import Reason
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.reasons import produces
+from sidecar.runtime.config import fingerprint
+from sidecar.runtime.config.read import read_sidecar
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 OFTEN = {"period": "1s"}  # and so changes are looked for each second
 FILES = {"files": [{"name": "weights", "path": "weights"}], **OFTEN}

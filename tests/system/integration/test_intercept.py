@@ -17,9 +17,9 @@ import pytest
 from aiohttp import web
 
 from sidecar.cli.main import main
-from tests.integration.harness import LIMIT_S, Service, World
-from tests.integration.namespaces import GATE_V4, GATE_V6, Net, NotPermittedError
-from tests.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.harness import LIMIT_S, Service, World
+from tests.system.integration.namespaces import GATE_V4, GATE_V6, Net, NotPermittedError
 
 PORT, OTHER, INBOUND = 8000, 9000, 17001
 NOBODY = 65534

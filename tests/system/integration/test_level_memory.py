@@ -2,7 +2,7 @@
 
 For a long run that leaves snapshots of `tracemalloc` in the folder of the sidecar:
 
-    BEATS=20000 PYTHONTRACEMALLOC=1 pytest tests/integration/test_level_memory.py
+    BEATS=20000 PYTHONTRACEMALLOC=1 pytest tests/system/integration/test_level_memory.py
 """
 
 import asyncio
@@ -12,7 +12,7 @@ import signal
 import pytest
 
 from sidecar.core.peers import redis_keys
-from tests.integration.harness import LIMIT_S, World
+from tests.system.integration.harness import LIMIT_S, World
 
 BEATS = int(os.environ.get("BEATS", "60"))
 BEATS_PER_EPOCH = 15
@@ -25,7 +25,7 @@ ATTEMPTS = 6
 # SIGWINCH, it prints how many objects it has.
 PROGRAM = """
 import gc, runpy, signal, sys, tracemalloc
-import sidecar.processes.sidecar
+import sidecar.gate.run
 
 for name, module in sys.modules.items():
     if name.startswith(("sidecar.core.follower.", "sidecar.audit.write.checkpoint_lag")):

@@ -7,8 +7,8 @@ import aiohttp
 import pytest
 
 from sidecar.core.reason import Reason
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.reasons import produces
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 
 async def _vouched(world: World) -> None:

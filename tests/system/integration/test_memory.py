@@ -9,8 +9,8 @@ from sidecar.audit.format import checkpoints
 from sidecar.core.log import checkpoint, note
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests.integration.harness import LIMIT_S, World
-from tests.integration.reasons import produces
+from tests.system.integration.harness import LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 OFTEN = {"audit__checkpointPeriod": "50ms"}
 pytestmark = pytest.mark.sidecar(**OFTEN)

@@ -13,11 +13,11 @@ from sidecar.cli.policy.commands import policy
 from sidecar.core.objects import report
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.integration.harness import LIMIT_S
-from tests.integration.reasons import produces
-from tests.paths import ROOT
-from tests.proxy.test_nginx import CONFIG, NGINX
+from tests.gate.proxy.test_nginx import CONFIG, NGINX
+from tests.support import builders
+from tests.support.paths import ROOT
+from tests.system.integration.harness import LIMIT_S
+from tests.system.integration.reasons import produces
 
 LOCATIONS = re.search(r"```nginx\n(.*?)```", (ROOT / "docs/trial.md").read_text(), re.DOTALL)[1]
 

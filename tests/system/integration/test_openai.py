@@ -7,7 +7,7 @@ from typing import Any
 import openai
 import pytest
 
-from tests.integration.harness import TTL_MS, World
+from tests.system.integration.harness import TTL_MS, World
 
 MESSAGES: Any = [{"role": "user", "content": "hi"}]
 

@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.reason import Reason
 from sidecar.core.request.parent_decision import DecisionTokens
-from tests import builders
-from tests.integration.forks import Forks
-from tests.integration.harness import LIMIT_S, Sidecar, World
-from tests.integration.reasons import produces
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.system.integration.forks import Forks
+from tests.system.integration.harness import LIMIT_S, Sidecar, World
+from tests.system.integration.reasons import produces
 
 KEY = bytes(range(32))
 MAX_AGE_MS = 30_000

@@ -7,15 +7,15 @@ import aiohttp
 import msgspec
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.objects.trust import Limits
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy_body import DrainBody
-from tests import builders
-from tests.integration.covering import Covering
-from tests.integration.harness import SKEW_MS, World
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.system.integration.covering import Covering
+from tests.system.integration.harness import SKEW_MS, World
 
 PACE = {"interval_ms": 100, "poll_ms": 50, "publish_ms": 10, "timeout_ms": 50}
 SHORT_MS = 1500

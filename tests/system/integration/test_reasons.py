@@ -12,7 +12,6 @@ from typing import Any
 
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.follower import lifecycle as steps
 from sidecar.core.objects import beat, halt
@@ -21,10 +20,11 @@ from sidecar.core.objects.trust import Revoked, Role, TrustRef
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.rules import policy
-from sidecar.signer import sign
-from tests import builders
-from tests.integration.harness import LIMIT_S, TTL_MS, World
-from tests.integration.reasons import produces
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
+from tests.system.integration.harness import LIMIT_S, TTL_MS, World
+from tests.system.integration.reasons import produces
 
 ALL = (0, 1, 2)
 

@@ -12,8 +12,8 @@ from sidecar.audit.format import checkpoints
 from sidecar.cli.proof import proof
 from sidecar.core import canonical
 from sidecar.core.rules import audit_policy, policy
-from tests import builders
-from tests.integration.harness import LIMIT_S, World
+from tests.support import builders
+from tests.system.integration.harness import LIMIT_S, World
 
 ASKED = audit_policy.AuditPolicyBody(
     beats=True, durability="strict", receipts=True, subject="x-user", tenant="x-tenant",

@@ -7,11 +7,11 @@ import signal
 import pytest
 import yaml
 
-from tests.integration.harness import LIMIT_S
-from tests.peers.fleet import Fleet
-from tests.replacing import SecretVolume
-from tests.tls import Authority, TlsServer
-from tests.valkey import HOST
+from tests.campaigns.peers.fleet import Fleet
+from tests.support.replacing import SecretVolume
+from tests.support.tls import Authority, TlsServer
+from tests.support.valkey import HOST
+from tests.system.integration.harness import LIMIT_S
 
 USER = "reader"
 LONG_MS = 4_000  # a busy machine renews such a lease in time

@@ -8,8 +8,8 @@ import pytest
 from sidecar.audit.sinks.exporter import RefusedError
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.redis_stream import RedisStream
-from sidecar.config.sections import Sink
-from sidecar.sync.redis_client import Peer, PeerError
+from sidecar.runtime.config.sections import Sink
+from sidecar.runtime.sync.redis_client import Peer, PeerError
 
 pytestmark = [
     pytest.mark.redis,

@@ -7,15 +7,15 @@ import aiohttp
 import msgspec
 import pytest
 
-from sidecar import clock
 from sidecar.core import canonical
 from sidecar.core.objects import halt
 from sidecar.core.objects.epoch import Scope
 from sidecar.core.reason import Reason
 from sidecar.core.rules import policy
-from tests import builders
-from tests.integration.harness import HOST, LIMIT_S, World
-from tests.integration.reasons import produces
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 CHAT, OTHER = "/v1/chat/completions", "/v1/other"
 GLOBEX = {"x-model": "small", "x-tenant": "globex"}

@@ -7,8 +7,8 @@ from contextlib import closing, suppress
 
 import pytest
 
-from tests import builders
-from tests.integration.harness import HOST, LIMIT_S
+from tests.support import builders
+from tests.system.integration.harness import HOST, LIMIT_S
 
 HELD_MAX = 16 * 1024  # what a receive buffer of 4 KiB holds at most
 HEAD = b"POST /v1/files HTTP/1.1\r\nHost: m\r\ncontent-length: 1000000\r\n\r\n"

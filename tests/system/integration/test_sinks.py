@@ -9,9 +9,9 @@ import pytest
 
 from sidecar.core.reason import Reason
 from tests.audit.sinks.parts import Receiver
-from tests.integration.harness import World
-from tests.integration.reasons import produces
-from tests.valkey import free_port
+from tests.support.valkey import free_port
+from tests.system.integration.harness import World
+from tests.system.integration.reasons import produces
 
 PORT = free_port()  # the receiver's, known before the sidecar is configured
 SINK = {

@@ -8,7 +8,7 @@ import pytest
 from tests.audit.sinks.otlp.test_logs import attributes
 from tests.audit.sinks.otlp.test_traces import PARENT, TRACE, received_spans
 from tests.audit.sinks.parts import Receiver
-from tests.valkey import free_port
+from tests.support.valkey import free_port
 
 PORT = free_port()
 SINK = {"name": "spans", "kind": "otlp-traces", "url": f"http://127.0.0.1:{PORT}/logs"}

@@ -4,15 +4,15 @@ import asyncio
 
 import pytest
 
-from sidecar import clock
 from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import ROLES
-from tests.integration.covering import Covering
-from tests.integration.harness import World
-from tests.integration.reasons import produces
+from sidecar.runtime.host import clock
+from tests.support import builders
+from tests.support.builders import ROLES
+from tests.system.integration.covering import Covering
+from tests.system.integration.harness import World
+from tests.system.integration.reasons import produces
 
 
 def revoking(number: int) -> dict[str, tuple[Revoked, ...]]:

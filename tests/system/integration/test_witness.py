@@ -11,10 +11,10 @@ from sidecar.core.objects import report
 from sidecar.core.objects.epoch import Audit
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
-from sidecar.processes.parts.audit_log import INSTANCE_KEY
-from tests import builders, witnesses
-from tests.integration.harness import LIMIT_S, World
-from tests.integration.reasons import produces
+from sidecar.gate.recording.audit_log import INSTANCE_KEY
+from tests.support import builders, witnesses
+from tests.system.integration.harness import LIMIT_S, World
+from tests.system.integration.reasons import produces
 
 WITNESSED = {**builders.ROLES, Role.WITNESS: (1, 1)}
 

@@ -9,16 +9,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar import bounded_read
-from sidecar.bounded_read import MIB, Limit
 from sidecar.cli.options import log_files
 from sidecar.cli.policy.replay.access_log import source
-from sidecar.config import yaml_document
-from sidecar.config.as_written import yaml_limits
-from sidecar.config.problem import PROBLEMS_MAX
-from tests import builders
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.config.problem import PROBLEMS_MAX
+from sidecar.runtime.host import bounded_read
+from sidecar.runtime.host.bounded_read import MIB, Limit
 from tests.cli.written import POLICY, ROUTES
-from tests.config.builders import SIDECAR
+from tests.runtime.config.builders import SIDECAR
+from tests.support import builders
 
 TIMES = 10
 FILE = "excess.yaml"

@@ -10,18 +10,18 @@ import itertools
 import pytest
 from msgspec.structs import replace
 
+from sidecar import terminal
 from sidecar.cli.main import main
-from sidecar.cli.manifests.schema import schema
-from sidecar.cli.output import console
-from sidecar.cli.policy.formatter.formatter import format_manifest
-from sidecar.config.as_written import yaml_limits
 from sidecar.core.rules.path_patterns import PathIndex
 from sidecar.core.rules.policy_body import TYPE, PolicyBody, RuleBody
-from sidecar.explain.policy import differences, overlap
-from sidecar.explain.policy.effect import Effect
+from sidecar.policy.diff import differences, overlap
+from sidecar.policy.diff.effect import Effect
+from sidecar.policy.formatter.formatter import format_manifest
+from sidecar.policy.manifests.schema import schema
+from sidecar.runtime.config.as_written import yaml_limits
 from tests.cli.written import ROUTES
-from tests.limits import policies
-from tests.paths import ROOT
+from tests.support.paths import ROOT
+from tests.system.limits import policies
 
 RULES, GROWTH_MAX = 20, 12
 
@@ -138,7 +138,7 @@ def test_measuring_coverage_grows_like_the_rules_and_their_cases(tmp_path):
     def measure():
         with pytest.raises(SystemExit) as ended:
             main(["policy", "test", str(tmp_path / "cases.yaml"), "--coverage", "-o", "json"])
-        assert ended.value.code == console.OK
+        assert ended.value.code == terminal.OK
 
     counted = []
     for rules in (6, 6, 60):  # the first run imports modules
@@ -153,7 +153,7 @@ def test_the_diff_of_a_policy_with_a_change_in_each_rule_grows_like_its_rules(tm
     def measure():
         with pytest.raises(SystemExit) as ended:
             main(["policy", "fmt", "--diff", str(tmp_path / "policy.yaml")])
-        assert ended.value.code == console.DIFFERENT
+        assert ended.value.code == terminal.DIFFERENT
 
     counted = []
     for rules in (2, 50, 500):  # the first run imports modules

@@ -2,19 +2,15 @@
 
 import re
 
-from sidecar import bounded_read
 from sidecar.audit_report.filing import stored
 from sidecar.audit_report.logs import remembered
 from sidecar.authority import fleet as command_reads
 from sidecar.authority import witness_store
 from sidecar.authority.growth import limits
 from sidecar.authority.instances import day_list
-from sidecar.bounded_read import Limit, show_size
 from sidecar.cli import proof, status
 from sidecar.cli.options import log_files
 from sidecar.cli.policy.replay.access_log import source
-from sidecar.config import problem, yaml_document
-from sidecar.config.as_written import yaml_limits
 from sidecar.core import canonical
 from sidecar.core.issuer import fleet, state
 from sidecar.core.issuer.reading import batches, fleet_reader, hash_reads, head_cleanup, pod_search
@@ -23,8 +19,12 @@ from sidecar.core.objects import beat, epoch, halt, report, trust
 from sidecar.core.request import field_values
 from sidecar.core.request.body import decompression, form_fields, json_fields
 from sidecar.core.rules import clause_check, policy, profile, routes
-from sidecar.explain.policy import differences, overlap
-from tests.paths import ROOT
+from sidecar.policy.diff import differences, overlap
+from sidecar.runtime.config import problem, yaml_document
+from sidecar.runtime.config.as_written import yaml_limits
+from sidecar.runtime.host import bounded_read
+from sidecar.runtime.host.bounded_read import Limit, show_size
+from tests.support.paths import ROOT
 
 SIZES = {
     **{one.what: one.max_bytes for one in vars(bounded_read).values() if isinstance(one, Limit)},

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
-from sidecar import bounded_read
-from sidecar.bounded_read import Limit, TooLargeError
+from sidecar import terminal
 from sidecar.cli.main import main
-from sidecar.cli.output import console
-from sidecar.config.problem import PROBLEMS_MAX
+from sidecar.runtime.config.problem import PROBLEMS_MAX
+from sidecar.runtime.host import bounded_read
+from sidecar.runtime.host.bounded_read import Limit, TooLargeError
 from tests.audit.journals import make_journal
-from tests.fuzz import budgets
-from tests.limits.excess import EXCESSES
+from tests.system.fuzz import budgets
+from tests.system.limits.excess import EXCESSES
 
 
 @pytest.fixture(autouse=True)
@@ -33,7 +33,7 @@ def test_a_command_refuses_ten_times_the_limit(name, tmp_path, monkeypatch, caps
         main(EXCESSES[name].prepare(tmp_path))
     printed = "".join(capsys.readouterr())
     assert EXCESSES[name].message in " ".join(printed.split())
-    assert ended.value.code not in (console.OK, console.INTERNAL)
+    assert ended.value.code not in (terminal.OK, terminal.INTERNAL)
     assert printed.count("error:") <= PROBLEMS_MAX + 1
 
 
@@ -53,7 +53,7 @@ def test_a_pipe_in_the_folder_of_a_log_is_not_opened(name, command, tmp_path, mo
     monkeypatch.setattr(Path, "open", open_unless_pipe)
     with pytest.raises(SystemExit) as ended:
         main(["audit", command, str(tmp_path)])
-    assert ended.value.code != console.INTERNAL
+    assert ended.value.code != terminal.INTERNAL
 
 
 def test_a_file_or_a_stream_of_exactly_the_limit_is_read(tmp_path):

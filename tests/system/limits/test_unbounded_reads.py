@@ -16,7 +16,7 @@ _OWN_FLEET = "reads the files of a fleet that the command has started"
 _CHECKED = "reads text that has passed the limits already"
 # A file or a folder below sidecar/ -> why it needs no limit.
 EXCEPTIONS = {
-    "agent/port_reservation.py": _KERNEL,
+    "kubernetes/agent/port_reservation.py": _KERNEL,
     "audit/read/prover.py": "compares a file with what it is about to write there",
     "audit/sinks/cursor.py": _OWN_STATE,
     "audit/sinks/refusals.py": _OWN_STATE,
@@ -29,27 +29,27 @@ EXCEPTIONS = {
     "authority/governance_tiles.py": _OWN_STATE,
     "authority/state_file.py": _OWN_STATE,
     "authority/witness_store.py": _OWN_STATE,
-    "cli/cel/precompiled.py": _SHIPPED,
+    "policy/cel/precompiled.py": _SHIPPED,
     "cli/check/service_checks.py": _KERNEL,
     "cli/completion.py": "edits the start-up file of the user's shell",
-    "cli/conformance": _OWN_FLEET,
-    "cli/demo": _OWN_FLEET,
+    "deployment/conformance": _OWN_FLEET,
+    "deployment/demo": _OWN_FLEET,
     "cli/examples.py": "compares a file with what it is about to write there",
     "cli/init/kubernetes.py": _SHIPPED,
     "cli/init/programs.py": _SHIPPED,
-    "cli/local_fleet": _OWN_FLEET,
-    "cli/policy/formatter": _CHECKED,
+    "deployment/local_fleet": _OWN_FLEET,
+    "policy/formatter": _CHECKED,
     "cli/up/audit_pruning.py": _OWN_FLEET,
     "console/lineage/indexer.py": "reads one line from the process that has started it",
     "console/proofs/viewer.py": _SHIPPED,
     "console/report/maker.py": "reads one line from the process that has started it",
     "console/server": _SHIPPED,
     "fence/guard.py": "reads the key that the sidecar of its pod has written",
-    "integrity/file_digests.py": _SHIPPED,
-    "processes/governance/folder.py": _OWN_STATE,
-    "processes/system": _KERNEL,
-    "sync/marks_file.py": _OWN_STATE,
-    "telemetry/process_metrics.py": _KERNEL,
+    "gate/integrity/file_digests.py": _SHIPPED,
+    "authority/governance/folder.py": _OWN_STATE,
+    "runtime/process": _KERNEL,
+    "gate/lease/marks_file.py": _OWN_STATE,
+    "runtime/telemetry/process_metrics.py": _KERNEL,
 }
 _SUSPECT = re.compile(
     r"\.read(_bytes|lines?)?\(\)|\.read_text\(|json\.load\(|yaml\.\w*(load|compose)"
@@ -94,7 +94,7 @@ def test_a_planted_read_is_found(text):
 
 
 def test_input_is_read_only_through_a_limit():
-    """Use a limit of sidecar/bounded_read.py, and `yaml_limits.load` for YAML."""
+    """Use a limit of sidecar/runtime/host/bounded_read.py, and `yaml_limits.load` for YAML."""
     excepted = {Path("sidecar", name) for name in EXCEPTIONS}
     others = (one for one in SOURCES if excepted.isdisjoint((one.path, *one.path.parents)))
     assert [place for source in others for place in unbounded_reads(source)] == []

@@ -3,9 +3,9 @@
 import re
 from pathlib import Path
 
-from sidecar.cli.manifests import policy, routes
 from sidecar.cli.policy import cases
-from tests.paths import ROOT
+from sidecar.policy.manifests import policy, routes
+from tests.support.paths import ROOT
 
 DOCS = ROOT / "docs"
 POLICIES = (DOCS / "policies.md").read_text()

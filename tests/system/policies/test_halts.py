@@ -9,7 +9,7 @@ import pytest
 import yaml
 
 from sidecar.cli.policy import cases
-from tests.policies.test_policies import FOLDER
+from tests.system.policies.test_policies import FOLDER
 
 CHAT = "POST /v1/chat/completions"
 LISTED = {"models": [{"name": "big"}, {"name": "small"}]}

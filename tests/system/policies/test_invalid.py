@@ -1,6 +1,6 @@
 """Examples of mistakes: each file states the error message that it gets.
 
-`tests/cli/manifests/test_mistakes.py` has many more.
+`tests/policy/manifests/test_mistakes.py` has many more.
 """
 
 import re
@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.manifest import ResourceError
 from sidecar.cli.policy import cases
-from tests.cli.manifests import editor
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.manifest import ResourceError
+from tests.policy.manifests import editor
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies" / "invalid"
 FILES = sorted(FOLDER.glob("*.yaml"))

@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.policy import cases
 from sidecar.cli.policy.explain import Explanation
 from sidecar.core.decision.gate import Gate
@@ -22,10 +21,11 @@ from sidecar.core.log import record
 from sidecar.core.request.parent_decision import DecisionTokens
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
-from sidecar.explain.replay.candidate import Assumptions, Candidate
-from sidecar.explain.replay.flips import Group, Kind
+from sidecar.policy.manifests.loader import load_policy, load_routes
+from sidecar.policy.replay.candidate import Assumptions, Candidate
+from sidecar.policy.replay.flips import Group, Kind
 from tests.audit import journals
-from tests.proxy.world import World, running
+from tests.gate.proxy.world import World, running
 
 HERE = Workload("chat", "eu-1", "pod-1")
 TOKENS = DecisionTokens([bytes(range(32))], 1000)

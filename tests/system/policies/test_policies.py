@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
 from sidecar.cli.policy import cases
 from sidecar.cli.policy.cases import Suite
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies"
 FILES = sorted(FOLDER.glob("*.yaml"))

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.manifests import loader
 from sidecar.cli.policy import cases
-from sidecar.config import units
 from sidecar.core.rules import profile
 from sidecar.core.rules.profile import Profile
-from tests.paths import ROOT
+from sidecar.policy.manifests import loader
+from sidecar.runtime.config import units
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "policies" / "profiles"
 NAMES = (

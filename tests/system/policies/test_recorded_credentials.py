@@ -7,17 +7,17 @@ import pytest
 
 from sidecar.audit.write.recorder import _listed_headers
 from sidecar.cli.epoch import preparation
-from sidecar.cli.manifests import loader
 from sidecar.core.rules import policy
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.expression.credential_flow import COMPUTED_NAME
 from sidecar.core.rules.routes import NO_ROUTES
-from tests import builders
+from sidecar.policy.manifests import loader
 from tests.audit.journals import HEAD
 from tests.cli import written
-from tests.telemetry.conftest import handlers  # noqa: F401, restores the logger
-from tests.telemetry.test_metrics import running
-from tests.telemetry.test_observer import World
+from tests.runtime.telemetry.conftest import handlers  # noqa: F401, restores the logger
+from tests.runtime.telemetry.test_metrics import running
+from tests.runtime.telemetry.test_observer import World
+from tests.support import builders
 
 POLICY = """\
 apiVersion: epochgate.io/v1alpha1

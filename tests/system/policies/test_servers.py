@@ -7,9 +7,9 @@ from click.shell_completion import ShellComplete
 
 from sidecar.cli.main import epochgate
 from sidecar.cli.policy import cases
-from sidecar.cli.scaffold.policies import READY_MADE
-from tests.paths import ROOT
-from tests.policies.test_policies import FOLDER, load
+from sidecar.deployment.scaffold.policies import READY_MADE
+from tests.support.paths import ROOT
+from tests.system.policies.test_policies import FOLDER, load
 
 PAGE = (ROOT / "docs/ready-made-policies.md").read_text()
 WITHOUT_SERVER = ("http", "kserve-v2")

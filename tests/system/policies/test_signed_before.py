@@ -10,7 +10,7 @@ from pathlib import Path
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import UNKNOWN_WORKLOAD, EvaluationContext
-from sidecar.explain.replay.fixture import Fixture
+from sidecar.policy.replay.fixture import Fixture
 
 FOLDER = Path(__file__).parent / "signed_before"
 

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 PAGE = ROOT / "docs" / "rollouts.md"
 END = "end of output"

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from sidecar.__main__ import UMASK
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 # Source files and folders -> why everybody may read what they create without a mode.
 PUBLIC = {
@@ -20,14 +20,14 @@ PUBLIC = {
     "authority/evidence": "signed objects, which the governance log publishes",
     "cli/cluster/first_epoch.py": "inside a temporary folder",
     "cli/completion.py": "a script for the shell",
-    "cli/conformance": "the files of a fleet that exists for one check",
-    "cli/demo": "the files of a fleet that exists for one demo",
+    "deployment/conformance": "the files of a fleet that exists for one check",
+    "deployment/demo": "the files of a fleet that exists for one demo",
     "cli/epoch/issuance.py": "a signed epoch",
     "cli/evidence.py": "signed objects",
     "cli/examples.py": "the shipped examples",
     "cli/governance/export.py": "signed objects, which the governance log publishes",
     "cli/init": "configurations, which name the files of secrets but contain none",
-    "cli/local_fleet": "configurations and logs, which contain no secrets",
+    "deployment/local_fleet": "configurations and logs, which contain no secrets",
     "cli/options/witness_options.py": "policies for verifiers, which have only public keys",
     "cli/policy": "policies",
     "cli/proof.py": "the viewer; a proof gets its mode before it is written",

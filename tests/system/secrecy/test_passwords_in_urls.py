@@ -8,9 +8,9 @@ import socket
 import pytest
 
 from sidecar.cli.main import main
-from sidecar.telemetry import logs
-from tests import builders
-from tests.telemetry.conftest import handlers  # noqa: F401, restores the logger
+from sidecar.runtime.telemetry import logs
+from tests.runtime.telemetry.conftest import handlers  # noqa: F401, restores the logger
+from tests.support import builders
 
 MARK = "s3cretMARK"
 TRUST = "--trust trust.json"

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.processes import Process
 from sidecar.cli.main import main
-from sidecar.processes.system import core_files
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.processes import Process
+from sidecar.runtime.process import core_files
+from tests.support.paths import ROOT
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

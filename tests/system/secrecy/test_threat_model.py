@@ -6,7 +6,7 @@ import re
 from sidecar.authority.growth import peer_usage
 from sidecar.core.issuer.standby import claim
 from sidecar.core.peers import pod_keys, redis_keys
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 PAGE = (ROOT / "docs/threat-model.md").read_text()
 TEST = re.compile(r"`(test_\w+)`")
@@ -52,7 +52,7 @@ def test_no_other_file_makes_up_the_name_of_a_key():
     found = {
         str(p.relative_to(package)) for p in package.rglob("*.py") if naming.search(p.read_text())
     }
-    assert found - NAMING_FILES <= {"cli/local_fleet/peer.py"}, "which searches for beats"
+    assert found - NAMING_FILES <= {"deployment/local_fleet/peer.py"}, "which searches for beats"
     assert "core/issuer/standby/claim.py" in found
 
 

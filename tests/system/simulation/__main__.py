@@ -11,9 +11,9 @@ import sys
 from collections.abc import Sequence
 from typing import Any
 
-from tests.simulation import scenario, shrink
-from tests.simulation.explore import explore
-from tests.simulation.run import Outcome, run
+from tests.system.simulation import scenario, shrink
+from tests.system.simulation.explore import explore
+from tests.system.simulation.run import Outcome, run
 
 SCENARIOS = 200
 SEED_LIMIT = 2**32

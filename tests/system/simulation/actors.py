@@ -26,34 +26,34 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
-from sidecar.signer import sign
-from tests import builders
-from tests.simulation import checkers, fresh, succession
-from tests.simulation.catching_up.checkers import (
+from sidecar.runtime.host.signer import sign
+from tests.support import builders
+from tests.system.simulation import checkers, fresh, succession
+from tests.system.simulation.catching_up.checkers import (
     c3_the_epoch_was_not_dropped,
     c4_a_whole_chain_is_accepted,
     find_sidecar_difference,
 )
-from tests.simulation.clocks import WILD_NS, NodeClocks
-from tests.simulation.look import Look
-from tests.simulation.machine import Machine
-from tests.simulation.network import Network
-from tests.simulation.promise import Promise
-from tests.simulation.rounds import short_beats
-from tests.simulation.rounds.connection import (
+from tests.system.simulation.clocks import WILD_NS, NodeClocks
+from tests.system.simulation.look import Look
+from tests.system.simulation.machine import Machine
+from tests.system.simulation.network import Network
+from tests.system.simulation.promise import Promise
+from tests.system.simulation.rounds import short_beats
+from tests.system.simulation.rounds.connection import (
     Connection,
     Result,
     as_old_sidecar_reads,
     repeated_peers,
 )
-from tests.simulation.scenario import Scenario
-from tests.simulation.seen import Seen, Sent
-from tests.simulation.truth import Made, Truth
-from tests.simulation.world import World
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.seen import Seen, Sent
+from tests.system.simulation.truth import Made, Truth
+from tests.system.simulation.world import World
 
 if TYPE_CHECKING:
     from sidecar.core.lease.quorum import PeerId
-    from tests.simulation.peers import Found
+    from tests.system.simulation.peers import Found
 
 PERMIT = "permit"  # in the tally, beside the codes of the reasons
 GLANCE = 0  # number of reads that belong to no round

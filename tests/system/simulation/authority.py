@@ -32,22 +32,22 @@ from sidecar.core.objects.trust import Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.replies import BatchReply
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.simulation import checkers
-from tests.simulation.catching_up.archive import Archive
-from tests.simulation.catching_up.checkers import find_difference
-from tests.simulation.clocks import TRUE_EPOCH_NS, WILD_NS, NodeClocks
-from tests.simulation.look import violated
-from tests.simulation.machine import Machine
-from tests.simulation.network import Network
-from tests.simulation.peers import PROOF, SimulatedPeer
-from tests.simulation.pods import commands
-from tests.simulation.rounds import short_beats
-from tests.simulation.rounds.checkers import b2_both_forms_agree
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.system.simulation import checkers
+from tests.system.simulation.catching_up.archive import Archive
+from tests.system.simulation.catching_up.checkers import find_difference
+from tests.system.simulation.clocks import TRUE_EPOCH_NS, WILD_NS, NodeClocks
+from tests.system.simulation.look import violated
+from tests.system.simulation.machine import Machine
+from tests.system.simulation.network import Network
+from tests.system.simulation.peers import PROOF, SimulatedPeer
+from tests.system.simulation.pods import commands
+from tests.system.simulation.rounds import short_beats
+from tests.system.simulation.rounds.checkers import b2_both_forms_agree
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 SIGN_NS = 100_000
 

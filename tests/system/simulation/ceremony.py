@@ -20,14 +20,14 @@ from sidecar.core.instant import NS_PER_MS
 from sidecar.core.objects import trust
 from sidecar.core.objects.trust import Role, TrustBody
 from sidecar.core.peers import redis_keys
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.simulation.authority import SimulatedAuthority
-from tests.simulation.office import Office, wall_of
-from tests.simulation.scenario import Scenario
-from tests.simulation.thief import Thief
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.system.simulation.authority import SimulatedAuthority
+from tests.system.simulation.office import Office, wall_of
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.thief import Thief
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 NEW_FROM = 100  # keys that come are numbered apart from the first ones
 RENEWAL_RATE = 0.15  # of the trust documents of untidy operators

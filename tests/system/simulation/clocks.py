@@ -9,8 +9,8 @@
 """
 
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
-from tests import builders
-from tests.simulation.world import World
+from tests.support import builders
+from tests.system.simulation.world import World
 
 PPM = 1_000_000
 TRUE_EPOCH_NS = builders.NOW * NS_PER_MS  # wall time of true instant 0

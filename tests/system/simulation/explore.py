@@ -11,8 +11,8 @@ from itertools import islice
 from multiprocessing import get_context
 from typing import Any
 
-from tests.simulation.actors import PERMIT
-from tests.simulation.run import Outcome, run
+from tests.system.simulation.actors import PERMIT
+from tests.system.simulation.run import Outcome, run
 
 PROGRESS_S = 10
 AHEAD = 4  # runs handed out per process: enough to keep it busy

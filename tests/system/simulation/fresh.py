@@ -12,10 +12,10 @@ from sidecar.core.lease.lease import Lease
 from sidecar.core.objects.halt import Order
 from sidecar.core.reason import Reason
 from sidecar.core.request.head import RequestHead
-from tests.simulation.look import Look, violated
-from tests.simulation.scenario import Scenario
-from tests.simulation.seen import Seen
-from tests.simulation.truth import WHOLE, Made
+from tests.system.simulation.look import Look, violated
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.seen import Seen
+from tests.system.simulation.truth import WHOLE, Made
 
 TICK_MS = 100  # how much longer than half a ttl a sidecar may take to compare its clocks again
 STEP_MS = 250  # how far they may part in between: what sidecars here are told

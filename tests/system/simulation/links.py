@@ -4,7 +4,8 @@ A lookup may hang for a long time and then counts against a limit. As in the rea
 peer has a limit of its own. If all peers of a process share `places`, the lookups of one name use
 up the limit, and no dropped connection is restored. The simulation has to notice that fault.
 
-The connector itself (`sidecar/sync/redis_connector.py`) does I/O and is tested with real sockets.
+The connector itself (`sidecar/runtime/sync/redis_connector.py`) does I/O and is tested with real
+sockets.
 """
 
 from collections import Counter

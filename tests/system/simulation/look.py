@@ -7,10 +7,10 @@ from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.lease.lease import Lease
 from sidecar.core.objects.trust import Trust
-from tests.simulation.clocks import NodeClocks
-from tests.simulation.scenario import Scenario
-from tests.simulation.seen import Seen
-from tests.simulation.truth import Made, Truth
+from tests.system.simulation.clocks import NodeClocks
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.seen import Seen
+from tests.system.simulation.truth import Made, Truth
 
 
 class ViolationError(Exception):

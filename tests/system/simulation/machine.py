@@ -14,10 +14,10 @@ from typing import TypeVar
 
 from sidecar.core.follower import events as ev
 from sidecar.core.instant import NS_PER_MS
-from tests.simulation import fresh
-from tests.simulation.clocks import NodeClocks
-from tests.simulation.scenario import Scenario
-from tests.simulation.world import World
+from tests.system.simulation import fresh
+from tests.system.simulation.clocks import NodeClocks
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.world import World
 
 HISTORY = 4  # files kept from before, for who restores an old one
 CREEP_MS = fresh.STEP_MS // 2  # from one tick to the next: no step that a sidecar would notice

@@ -13,12 +13,12 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal
-from tests.simulation.links import Links
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.pods import commands
-from tests.simulation.pods.acl import WRITER
-from tests.simulation.scenario import Scenario
-from tests.simulation.world import World
+from tests.system.simulation.links import Links
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.pods import commands
+from tests.system.simulation.pods.acl import WRITER
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.world import World
 
 T = TypeVar("T")
 

@@ -23,15 +23,15 @@ from sidecar.core.peers import redis_keys
 from sidecar.core.rules import policy
 from sidecar.core.rules.epoch_removals import EpochInventory, find_removals
 from sidecar.core.rules.routes import NO_ROUTES
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.simulation.catching_up.repair import repair
-from tests.simulation.clocks import TRUE_EPOCH_NS
-from tests.simulation.network import Network
-from tests.simulation.peers import Library, SimulatedPeer
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.system.simulation.catching_up.repair import repair
+from tests.system.simulation.clocks import TRUE_EPOCH_NS
+from tests.system.simulation.network import Network
+from tests.system.simulation.peers import Library, SimulatedPeer
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 REVOKED_NUMBER = 3  # beat key 3 is in the trust document, and revoked by it
 HOSTILE_NUMBER = 50  # of the instance key of the hostile pod

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
-from tests.simulation.rounds import short_beats
-from tests.simulation.world import World
+from tests.system.simulation.rounds import short_beats
+from tests.system.simulation.world import World
 
 if TYPE_CHECKING:
-    from tests.simulation.pods.acl import Account
+    from tests.system.simulation.pods.acl import Account
 
 Found = Mapping[str, tuple[bytes, ...]]
 

@@ -24,16 +24,16 @@ from typing import TYPE_CHECKING
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.peers import redis_keys
-from tests.simulation.authority import SimulatedAuthority
-from tests.simulation.look import violated
-from tests.simulation.machine import Machine
-from tests.simulation.network import Network
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from tests.system.simulation.authority import SimulatedAuthority
+from tests.system.simulation.look import violated
+from tests.system.simulation.machine import Machine
+from tests.system.simulation.network import Network
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 if TYPE_CHECKING:
-    from tests.simulation.pods.rollout import Rollout
+    from tests.system.simulation.pods.rollout import Rollout
 
 
 class Promise:

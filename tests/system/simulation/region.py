@@ -7,18 +7,18 @@ from sidecar.core.follower.follower import FollowerConfig
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.lease.lease import LeaseTerms
 from sidecar.core.lease.quorum import PeerId
-from tests.simulation.actors import SimulatedSidecar
-from tests.simulation.authority import SimulatedAuthority
-from tests.simulation.clocks import WILD_NS, NodeClocks
-from tests.simulation.network import Network
-from tests.simulation.peers import Library, SimulatedPeer
-from tests.simulation.pods.hostile import HostilePod
-from tests.simulation.pods.isolation import Isolation
-from tests.simulation.pods.rollout import Rollout
-from tests.simulation.promise import Promise
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from tests.system.simulation.actors import SimulatedSidecar
+from tests.system.simulation.authority import SimulatedAuthority
+from tests.system.simulation.clocks import WILD_NS, NodeClocks
+from tests.system.simulation.network import Network
+from tests.system.simulation.peers import Library, SimulatedPeer
+from tests.system.simulation.pods.hostile import HostilePod
+from tests.system.simulation.pods.isolation import Isolation
+from tests.system.simulation.pods.rollout import Rollout
+from tests.system.simulation.promise import Promise
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 
 class Region:

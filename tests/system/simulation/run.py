@@ -10,18 +10,18 @@ from random import Random
 from typing import Any
 
 from sidecar.core.instant import NS_PER_MS
-from tests.simulation import memo
-from tests.simulation.catching_up.operators import Operators
-from tests.simulation.ceremony import Root
-from tests.simulation.look import ViolationError, violated
-from tests.simulation.machine import Machine
-from tests.simulation.office import Attacker, Office, make_trust
-from tests.simulation.peers import Library
-from tests.simulation.region import Region
-from tests.simulation.scenario import Scenario, draw
-from tests.simulation.thief import Thief
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from tests.system.simulation import memo
+from tests.system.simulation.catching_up.operators import Operators
+from tests.system.simulation.ceremony import Root
+from tests.system.simulation.look import ViolationError, violated
+from tests.system.simulation.machine import Machine
+from tests.system.simulation.office import Attacker, Office, make_trust
+from tests.system.simulation.peers import Library
+from tests.system.simulation.region import Region
+from tests.system.simulation.scenario import Scenario, draw
+from tests.system.simulation.thief import Thief
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 COLLECT_AFTER = 100_000  # objects
 

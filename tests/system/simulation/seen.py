@@ -13,9 +13,9 @@ from sidecar.core.objects.beat import Beat
 from sidecar.core.objects.halt import NO_HALTS, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import high_water_marks, redis_keys
-from tests.simulation.peers import Found
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Made, Named, SignedBeat, Truth
+from tests.system.simulation.peers import Found
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Made, Named, SignedBeat, Truth
 
 IsLive = Callable[[Beat], bool]
 

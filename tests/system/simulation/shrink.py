@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from tests.simulation.scenario import CALM, TIDY, Scenario
+from tests.system.simulation.scenario import CALM, TIDY, Scenario
 
 SEEDS = 6  # per candidate
 RUNS_MAX = 1500  # some minutes

@@ -12,8 +12,8 @@ from sidecar.core.objects import beat
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import high_water_marks
-from tests.simulation.look import Look, violated
-from tests.simulation.truth import Truth
+from tests.system.simulation.look import Look, violated
+from tests.system.simulation.truth import Truth
 
 _MARKS = msgspec.json.Decoder(high_water_marks.Marks)
 

@@ -5,12 +5,12 @@ from typing import Any
 import pytest
 
 from sidecar.core import envelope
-from tests.simulation import __main__ as command
-from tests.simulation import scenario, shrink
-from tests.simulation.explore import explore
-from tests.simulation.planted import PLANTED, Planted
-from tests.simulation.run import run
-from tests.simulation.scenario import CALM
+from tests.system.simulation import __main__ as command
+from tests.system.simulation import scenario, shrink
+from tests.system.simulation.explore import explore
+from tests.system.simulation.planted import PLANTED, Planted
+from tests.system.simulation.run import run
+from tests.system.simulation.scenario import CALM
 
 
 def planted(name: str) -> Planted:

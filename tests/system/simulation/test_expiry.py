@@ -11,13 +11,13 @@ import pytest
 from sidecar.core.expiry import DAY_MS, HOUR_MS
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.objects.trust import Role
-from sidecar.telemetry.expiry_watch import ExpiryWatch
-from tests import builders
-from tests.simulation import memo
-from tests.simulation.run import Stage
-from tests.simulation.scenario import CALM, draw
-from tests.simulation.world import World
-from tests.telemetry.test_logs import Lines
+from sidecar.runtime.telemetry.expiry_watch import ExpiryWatch
+from tests.runtime.telemetry.test_logs import Lines
+from tests.support import builders
+from tests.system.simulation import memo
+from tests.system.simulation.run import Stage
+from tests.system.simulation.scenario import CALM, draw
+from tests.system.simulation.world import World
 
 AT_MS, RUN_MS, STEP_MS = 2000, 3000, 50
 YEAR_MS = 365 * DAY_MS

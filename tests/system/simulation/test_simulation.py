@@ -19,19 +19,19 @@ from sidecar.core.follower.events import ReadPeer
 from sidecar.core.instant import NS_PER_MS, BootNs
 from sidecar.core.lease import lease
 from sidecar.core.reason import Reason
-from tests.paths import ROOT
-from tests.simulation import __main__ as command
-from tests.simulation.actors import PERMIT
-from tests.simulation.catching_up.planted import FALL_BACK, PLANTED_IN_CATCHING_UP, REGIONS
-from tests.simulation.links import Links
-from tests.simulation.network import Network
-from tests.simulation.planted import HOSTILE, PLANTED, Planted
-from tests.simulation.pods import acl
-from tests.simulation.pods.planted import OWN_KEYS, PLANTED_IN_PODS
-from tests.simulation.rounds.planted import LONG, PLANTED_IN_ROUNDS, STEADY
-from tests.simulation.rounds.short_beats import SHORT
-from tests.simulation.run import Outcome, run
-from tests.simulation.scenario import CALM, FRESHNESS, LONG_MS, PLAIN, THIEVES
+from tests.support.paths import ROOT
+from tests.system.simulation import __main__ as command
+from tests.system.simulation.actors import PERMIT
+from tests.system.simulation.catching_up.planted import FALL_BACK, PLANTED_IN_CATCHING_UP, REGIONS
+from tests.system.simulation.links import Links
+from tests.system.simulation.network import Network
+from tests.system.simulation.planted import HOSTILE, PLANTED, Planted
+from tests.system.simulation.pods import acl
+from tests.system.simulation.pods.planted import OWN_KEYS, PLANTED_IN_PODS
+from tests.system.simulation.rounds.planted import LONG, PLANTED_IN_ROUNDS, STEADY
+from tests.system.simulation.rounds.short_beats import SHORT
+from tests.system.simulation.run import Outcome, run
+from tests.system.simulation.scenario import CALM, FRESHNESS, LONG_MS, PLAIN, THIEVES
 
 CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
@@ -413,7 +413,7 @@ def test_different_seeds_give_different_traces() -> None:
 
 
 def digest_in_a_process(hash_seed: str) -> str:
-    code = "from tests.simulation.run import run\nprint(run(1001, untidy=True, regions=2).digest)"
+    code = "from tests.system.simulation.run import run\nprint(run(1001, untidy=True, regions=2).digest)"
     done = subprocess.run(
         [sys.executable, "-c", code],
         cwd=ROOT,

@@ -27,14 +27,14 @@ from sidecar.core.objects.report import Report
 from sidecar.core.objects.trust import Role
 from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.reason import ProtocolError
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.simulation.clocks import TRUE_EPOCH_NS
-from tests.simulation.office import ROUTES, next_epoch, wall_of
-from tests.simulation.peers import Library, SimulatedPeer
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.system.simulation.clocks import TRUE_EPOCH_NS
+from tests.system.simulation.office import ROUTES, next_epoch, wall_of
+from tests.system.simulation.peers import Library, SimulatedPeer
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 ORDERS_FROM = 100_000  # its halts are numbered apart from those of the office
 FAR_AHEAD = 100_000_000  # numbers: a fast-forward that no single step gives away

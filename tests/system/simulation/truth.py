@@ -19,11 +19,11 @@ from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.halt import NO_HALTS, Order, OrderSet
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
-from tests import builders
-from tests.simulation.rounds import short_beats
+from tests.support import builders
+from tests.system.simulation.rounds import short_beats
 
 if TYPE_CHECKING:
-    from sidecar.signer import FileSigner
+    from sidecar.runtime.host.signer import FileSigner
 
 Named = tuple[int, str]  # number and digest of an epoch
 WHOLE = ("global", "service", "instance")  # scopes that stop whole sidecars

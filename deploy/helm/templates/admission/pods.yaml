@@ -1,6 +1,6 @@
 {{- /*
 Refuses each new pod that lacks the gate or could go around it. The API server evaluates this policy after
-all injectors, and without any pod of ours. sidecar/cli/check/kubernetes/ has the same rules in Python.
+all injectors, and without any pod of ours. sidecar/kubernetes/checks/ has the same rules in Python.
 */}}
 {{- define "epochgate.admission.pods" -}}
 {{- $pod := include "epochgate.pod" . | fromYaml }}

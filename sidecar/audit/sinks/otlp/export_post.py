@@ -16,7 +16,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsPar
 
 from sidecar.audit.sinks.exporter import BadDataError, Thread
 from sidecar.audit.sinks.http_post import HttpPost
-from sidecar.config import sections
+from sidecar.runtime.config import sections
 
 CONTENT_TYPE = "application/x-protobuf"
 _REJECTIONS = frozenset(

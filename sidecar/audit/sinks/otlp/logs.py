@@ -30,7 +30,7 @@ from sidecar import __version__
 from sidecar.audit.sinks.exporter import Thread
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.otlp.export_post import export_post
-from sidecar.config import sections
+from sidecar.runtime.config import sections
 
 SCOPE = "epochgate.audit"
 NS_PER_MS = 1_000_000

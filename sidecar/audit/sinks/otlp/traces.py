@@ -31,11 +31,11 @@ from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.otlp import logs
 from sidecar.audit.sinks.otlp.ended_requests import EndedRequest, EndedRequests
 from sidecar.audit.sinks.otlp.export_post import export_post
-from sidecar.config import sections
 from sidecar.core.instant import NS_PER_MS, NS_PER_US
 from sidecar.core.log import record
 from sidecar.core.log.record import AUTHZ_ANNOTATION, DecisionRecord, OutcomeRecord
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.runtime.config import sections
 
 INTERRUPTED = "interrupted"  # the outcome of a request whose process was killed
 SERVER_ERROR = 500

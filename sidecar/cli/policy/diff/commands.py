@@ -5,15 +5,15 @@ from pathlib import Path
 
 import click
 
-from sidecar.cli.manifests.loader import load_policy
+from sidecar import terminal
 from sidecar.cli.options.common_options import EXISTING_FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.options.service_option import for_option
-from sidecar.cli.output import console
 from sidecar.core import canonical
-from sidecar.explain.policy import effect
-from sidecar.explain.policy.differences import Change, compare_bytes
-from sidecar.explain.policy.effect import Effect
+from sidecar.policy.diff import effect
+from sidecar.policy.diff.differences import Change, compare_bytes
+from sidecar.policy.diff.effect import Effect
+from sidecar.policy.manifests.loader import load_policy
 
 SHOWN = 60  # characters of a text in a table; `-o json` prints the whole text
 
@@ -68,24 +68,24 @@ def diff(
     changes = compare_bytes(*raws)
     total = effect.combine(change.effect for change in changes)
     if output == "json":
-        console.print_json(_as_json(raws, changes, total))
+        terminal.print_json(_as_json(raws, changes, total))
     else:
         _show(changes, total)
     if changes:
-        click.get_current_context().exit(console.DIFFERENT)
+        click.get_current_context().exit(terminal.DIFFERENT)
 
 
 def _show(changes: Sequence[Change], total: Effect) -> None:
     if not changes:
-        console.print_text("no difference")
+        terminal.print_text("no difference")
         return
     rows = [
         (change.where, change.what, _short(change.before), _short(change.after),
          change.effect.value)
         for change in changes
     ]  # fmt: skip
-    console.table(("where", "what", "before", "after", "effect"), rows)
-    console.print_text(f"{len(changes)} differences: {SUMMARIES[total]}")
+    terminal.table(("where", "what", "before", "after", "effect"), rows)
+    terminal.print_text(f"{len(changes)} differences: {SUMMARIES[total]}")
 
 
 def _short(text: str) -> str:

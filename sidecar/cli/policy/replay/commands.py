@@ -7,15 +7,14 @@ from typing import Any
 
 import click
 
+from sidecar import terminal
 from sidecar.cli.epoch.in_force import read_in_force
 from sidecar.cli.epoch.past import GOVERNANCE, read_past
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.options import journal_options
 from sidecar.cli.options.common_options import EXISTING_FILE, Word, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.cli.options.period_options import TIME
 from sidecar.cli.options.service_option import for_option
-from sidecar.cli.output import console
 from sidecar.cli.policy.replay import denial_report, flip_report, record_source, signed_report
 from sidecar.cli.policy.replay.access_log import source as access_log
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
@@ -26,9 +25,10 @@ from sidecar.cli.policy.replay.record_source import Source
 from sidecar.core import canonical
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.evaluation_context import Workload
-from sidecar.explain.replay.candidate import Assumptions, Candidate
-from sidecar.explain.replay.flips import FLIPS, Flips, Kind
-from sidecar.explain.replay.signed_replay import SignedReplay, SignedRules
+from sidecar.policy.manifests.loader import load_policy, load_routes
+from sidecar.policy.replay.candidate import Assumptions, Candidate
+from sidecar.policy.replay.flips import FLIPS, Flips, Kind
+from sidecar.policy.replay.signed_replay import SignedReplay, SignedRules
 
 LOG_ASSUMPTIONS = (
     "a fresh lease and epoch, no halt, each logged header sent once, and no request over a limit "
@@ -157,7 +157,7 @@ def replay(context: click.Context, /, **values: Any) -> None:  # noqa: ANN401, c
     given = _Given(**values)
     _check_usage(given)
     if given.as_signed:
-        context.exit(console.DIFFERENT if _replay_as_signed(given) else 0)
+        context.exit(terminal.DIFFERENT if _replay_as_signed(given) else 0)
     candidate = _load_candidate(given)
     if given.access_logs:
         assert candidate is not None, "checked above"
@@ -167,7 +167,7 @@ def replay(context: click.Context, /, **values: Any) -> None:  # noqa: ANN401, c
     else:
         found = _replay_recorded(given, candidate)
     if given.fail_on is not None and found.intersection(FAIL_ON[given.fail_on]):
-        context.exit(console.DIFFERENT)
+        context.exit(terminal.DIFFERENT)
 
 
 def _check_usage(given: _Given) -> None:
@@ -223,9 +223,9 @@ def _replay_access_logs(given: _Given, candidate: Candidate) -> set[Kind]:
     ]
     if not any(log.formats for log in logs):
         problem = f"{', '.join(log.name for log in logs)}: is empty, so there is nothing to replay"
-        raise console.CliError(f"--access-log: {problem}", console.BAD_DATA)
+        raise terminal.CliError(f"--access-log: {problem}", terminal.BAD_DATA)
     if given.output == "json":
-        console.print_json({
+        terminal.print_json({
             "candidate": {"name": tried.name, "sha256": tried.sha256},
             "logs": [{**asdict(log), "formats": dict(log.formats)} for log in logs],
             **denial_report.as_json(denials),
@@ -233,23 +233,23 @@ def _replay_access_logs(given: _Given, candidate: Candidate) -> set[Kind]:
     else:
         for log in logs:
             _show_access_log(log)
-        console.print_text(f"candidate {tried.name} {tried.sha256}")
+        terminal.print_text(f"candidate {tried.name} {tried.sha256}")
         any_route = "" if candidate.table.raw else "; without --routes, no health probe is exempt"
-        console.print_text(f"assumptions: {LOG_ASSUMPTIONS}{any_route}")
+        terminal.print_text(f"assumptions: {LOG_ASSUMPTIONS}{any_route}")
         denial_report.show(denials)
     return _changes(denials)
 
 
 def _show_access_log(log: LogSummary) -> None:
     formats = ", ".join(f"{count:,} {name}" for name, count in log.formats.most_common())
-    console.print_text(f"access log {log.name}: requests by format: {formats or 'none'}")
+    terminal.print_text(f"access log {log.name}: requests by format: {formats or 'none'}")
     for count, what in (
         (log.skipped, f"lines without a request, first in line {log.first_skipped}"),
         (log.outside, "requests outside the given time"),
         (log.undated, "requests included because they have no time with a time zone"),
     ):
         if count:
-            console.print_text(f"  {what}: {count:,}")
+            terminal.print_text(f"  {what}: {count:,}")
 
 
 def _report_recorded(given: _Given) -> set[Kind]:
@@ -260,7 +260,7 @@ def _report_recorded(given: _Given) -> set[Kind]:
         denials.merge(source.replay.denials)
     if given.output == "json":
         logs = flip_report.logs_as_json(sources, flips)
-        console.print_json({**logs, **denial_report.as_json(denials)})
+        terminal.print_json({**logs, **denial_report.as_json(denials)})
     else:
         flip_report.show_logs(sources, flips)
         denial_report.show(denials)
@@ -275,7 +275,7 @@ def _replay_recorded(given: _Given, candidate: Candidate) -> set[Kind]:
     """Print which recorded decisions the candidate changes; return the kinds of changes."""
     sources, flips = _read_audit_logs(given, candidate)
     if given.output == "json":
-        console.print_json(flip_report.as_json(candidate.policy, sources, flips))
+        terminal.print_json(flip_report.as_json(candidate.policy, sources, flips))
     else:
         flip_report.show(candidate.policy, sources, flips)
     return {kind for kind in Kind if flips.count(kind)}
@@ -294,7 +294,7 @@ def _replay_as_signed(given: _Given) -> int:
         found.merge(source.replay.signed)
     if given.output == "json":
         logs = flip_report.logs_as_json(sources, flips)
-        console.print_json({**logs, **signed_report.as_json(found)})
+        terminal.print_json({**logs, **signed_report.as_json(found)})
     else:
         flip_report.show_logs(sources, flips)
         signed_report.show(found)
@@ -319,10 +319,10 @@ def _read_audit_logs(
     flips = Flips()
     for source in sources:
         if source.result == record_source.FAILED:
-            raise console.CliError(
+            raise terminal.CliError(
                 f"{source.path}: verification failed: {'; '.join(source.why)}; "
                 "run: epochgate audit verify",
-                console.VERIFICATION_FAILED,
+                terminal.VERIFICATION_FAILED,
             )
         flips.merge(source.replay.flips)
     return sources, flips

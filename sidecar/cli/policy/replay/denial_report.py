@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy.replay.denials import Denials, Finding, Group, Result, Tally
 from sidecar.core.reason import BY_CODE
 
@@ -19,7 +19,7 @@ _TITLES = {
 def show(denials: Denials) -> None:
     """Print the number of requests for each result and reason, and a table for each result."""
     total = denials.results.total()
-    console.print_text("", f"{total:,} request{'s' * (total != 1)}")
+    terminal.print_text("", f"{total:,} request{'s' * (total != 1)}")
     lines: list[tuple[str, int]] = []
     for result in Result:
         if denials.results[result] or result in (Result.PERMITTED, Result.WOULD_DENY):
@@ -27,14 +27,14 @@ def show(denials: Denials) -> None:
             lines += [(f"  {cause}", count) for cause, count in _causes(denials, result)]
     width = max(len(label) for label, _ in lines)
     for label, count in lines:
-        console.print_text(f"  {label:{width}}{count:>12,}{_share(count, total):>8}")
+        terminal.print_text(f"  {label:{width}}{count:>12,}{_share(count, total):>8}")
     for result, title in _TITLES.items():
         groups = [(group, tally) for group, tally in denials if group.finding.result is result]
         if groups:
-            console.print_text("", title)
+            terminal.print_text("", title)
             _table(result, groups)
     if denials.results[Result.UNDETERMINED]:
-        console.print_text("", "A sidecar with listen.mirror can decide these requests.")
+        terminal.print_text("", "A sidecar with listen.mirror can decide these requests.")
 
 
 def _share(count: int, total: int) -> str:
@@ -60,10 +60,10 @@ def _table(result: Result, groups: Sequence[tuple[Group, Tally]]) -> None:
          group.method or None, group.path or None, tally.examples[0])
         for group, tally in groups[:ROWS_MAX]
     ]  # fmt: skip
-    console.table(headers, rows)
+    terminal.table(headers, rows)
     if rest := groups[ROWS_MAX:]:
         count = sum(tally.count for _, tally in rest)
-        console.print_text(f"... and {count:,} requests in further rows; -o json lists all")
+        terminal.print_text(f"... and {count:,} requests in further rows; -o json lists all")
 
 
 def _number(value: int | None) -> str | None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from sidecar.core.log.record import MIRROR_ANNOTATION, DecisionRecord
 from sidecar.core.reason import Reason
-from sidecar.explain.replay.flips import EXAMPLES, GROUPS_MAX
+from sidecar.policy.replay.flips import EXAMPLES, GROUPS_MAX
 
 OTHER_PATHS = "(other paths)"
 PATH_MAX = 120  # characters

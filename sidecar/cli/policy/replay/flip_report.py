@@ -3,11 +3,11 @@
 from collections import Counter
 from collections.abc import Sequence
 
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy.replay.denial_report import reason_text
 from sidecar.cli.policy.replay.record_source import Source
 from sidecar.core.rules.policy import Policy
-from sidecar.explain.replay.flips import Flips, Group, Kind, Tally
+from sidecar.policy.replay.flips import Flips, Group, Kind, Tally
 
 ASSUMPTIONS = (
     "a valid lease, no halt, each recorded header sent once and in one spelling, parent decisions "
@@ -20,25 +20,25 @@ LISTED = (Kind.LOOSER, Kind.TIGHTER, Kind.OBSERVED, Kind.MOVED)
 def show_logs(sources: Sequence[Source], flips: Flips) -> None:
     """Print which logs were read, and how many records they have."""
     for source in sources:
-        console.print_text(f"{source.result}: {source.kind} {source.path}")
+        terminal.print_text(f"{source.result}: {source.kind} {source.path}")
         for why in source.why:
-            console.print_text(f"  not checked  {why}")
+            terminal.print_text(f"  not checked  {why}")
     left_out = (
         (flips.outside, "outside the given time"), (flips.other_services, "of other services"),
         (flips.unreadable, "unreadable lines"),
     )  # fmt: skip
     rest = "".join(f", {count:,} {what}" for count, what in left_out if count)
-    console.print_text(f"{flips.records:,} records, {flips.decisions:,} decisions{rest}")
+    terminal.print_text(f"{flips.records:,} records, {flips.decisions:,} decisions{rest}")
 
 
 def show(trial: Policy, sources: Sequence[Source], flips: Flips) -> None:
     """Print the logs, and the decisions that the candidate changes."""
     show_logs(sources, flips)
-    console.print_text(f"candidate {trial.name} {trial.sha256}")
-    console.print_text(f"assumptions: {ASSUMPTIONS}")
+    terminal.print_text(f"candidate {trial.name} {trial.sha256}")
+    terminal.print_text(f"assumptions: {ASSUMPTIONS}")
     for kind in Kind:
         share = flips.count(kind) / max(flips.decisions, 1)
-        console.print_text(f"  {kind.value:21}{flips.count(kind):>12,}{share:>8.1%}")
+        terminal.print_text(f"  {kind.value:21}{flips.count(kind):>12,}{share:>8.1%}")
     _table(flips)
     _unknown(flips)
 
@@ -51,9 +51,9 @@ def _table(flips: Flips) -> None:
         if group.kind in LISTED
     ]  # fmt: skip
     if rows:
-        console.print_text()
+        terminal.print_text()
         headers = ("change", "count", "was", "rule", "route", "now", "rule", "for example")
-        console.table(headers, rows)
+        terminal.table(headers, rows)
 
 
 def _unknown(flips: Flips) -> None:
@@ -65,12 +65,12 @@ def _unknown(flips: Flips) -> None:
             into.examples = into.examples or tally.examples
     if not merged:
         return
-    console.print_text()
+    terminal.print_text()
     rows = [
         (why, decision, route, f"{tally.count:,}", " ".join(tally.examples))
         for (why, decision, route), tally in sorted(merged.items(), key=lambda item: -item[1].count)
     ]
-    console.table(("not replayable", "was", "route", "count", "for example"), rows)
+    terminal.table(("not replayable", "was", "route", "count", "for example"), rows)
 
 
 def logs_as_json(sources: Sequence[Source], flips: Flips) -> dict[str, object]:

@@ -6,9 +6,9 @@ from functools import lru_cache
 from sidecar.cli.policy.replay.denials import Denials
 from sidecar.core.log.record import DecisionRecord, Record
 from sidecar.core.objects import report
-from sidecar.explain.replay.candidate import Candidate
-from sidecar.explain.replay.flips import Flips
-from sidecar.explain.replay.signed_replay import SignedReplay
+from sidecar.policy.replay.candidate import Candidate
+from sidecar.policy.replay.flips import Flips
+from sidecar.policy.replay.signed_replay import SignedReplay
 
 
 class Replay:

@@ -2,8 +2,8 @@
 
 import sys
 
-from sidecar import clock
-from sidecar.cli.output import console
+from sidecar import terminal
+from sidecar.runtime.host import clock
 
 WIDTH = 30  # characters of the bar
 PAUSE_NS = 5_000_000_000  # between plain lines
@@ -35,11 +35,11 @@ class Progress:
         text = f"{share:4.0%}  {records:,} records  {self._name}"
         if self._bar:
             full = round(share * WIDTH)
-            console.show_progress(f"[{'#' * full}{'.' * (WIDTH - full)}] {text}")
+            terminal.show_progress(f"[{'#' * full}{'.' * (WIDTH - full)}] {text}")
         else:
-            console.print_text(text, err=True)
+            terminal.print_text(text, err=True)
 
     def end(self) -> None:
         """Clear the bar."""
         if self._bar:
-            console.show_progress("")
+            terminal.show_progress("")

@@ -11,17 +11,17 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import file_kind, saved_text
 from sidecar.audit.format import checkpoints, segments
 from sidecar.audit.read import journal_set, verifier
 from sidecar.cli.options import journal_options
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.cli.policy.replay.log_replay import Replay
 from sidecar.cli.policy.replay.progress import Progress
 from sidecar.core.log import record
 from sidecar.core.log.note import NoteKey
 from sidecar.core.reason import ProtocolError
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
+from sidecar.terminal import BAD_DATA, CliError
 
 TELL_RECORDS = 10_000
 READ, FAILED, VERIFIED = "not verified", "failed", "verified"

@@ -2,22 +2,22 @@
 
 from collections.abc import Callable
 
-from sidecar.cli.output import console
+from sidecar import terminal
 from sidecar.cli.policy.replay.denial_report import ROWS_MAX
 from sidecar.core.rules.enforcement import LET_THROUGH
-from sidecar.explain.replay.signed_replay import ASSUMPTIONS, Finding, SignedReplay
+from sidecar.policy.replay.signed_replay import ASSUMPTIONS, Finding, SignedReplay
 
 
 def show(found: SignedReplay) -> None:
     """Print the number of decisions for each result, and tables of all that does not agree."""
-    console.print_text(f"assumptions: {ASSUMPTIONS}")
+    terminal.print_text(f"assumptions: {ASSUMPTIONS}")
     for label, count in (
         ("agree with the signed policy", found.count("agree")),
         ("differ", found.count("differ")),
         ("not replayable", found.count("not replayable")),
         (f"of all: {LET_THROUGH}", found.count_observed()),
     ):
-        console.print_text(f"  {label:36}{count:>12,}")
+        terminal.print_text(f"  {label:36}{count:>12,}")
     _table(found, "Different from the signed policy:", lambda one: one.result == "differ")
     _table(found, "Let through only because of observe mode:", lambda one: one.is_observed)
     _table(found, "Not replayable:", lambda one: one.result == "not replayable")
@@ -27,16 +27,16 @@ def _table(found: SignedReplay, title: str, is_listed: Callable[[Finding], bool]
     groups = [(finding, tally) for finding, tally in found if is_listed(finding)]
     if not groups:
         return
-    console.print_text("", title)
+    terminal.print_text("", title)
     rows = [
         (finding.epoch, f"{tally.count:,}", finding.recorded, finding.why or "the same",
          tally.examples[0])
         for finding, tally in groups[:ROWS_MAX]
     ]  # fmt: skip
-    console.table(("epoch", "count", "recorded", "replay", "for example"), rows)
+    terminal.table(("epoch", "count", "recorded", "replay", "for example"), rows)
     if rest := groups[ROWS_MAX:]:
         count = sum(tally.count for _, tally in rest)
-        console.print_text(f"... and {count:,} decisions in further rows; -o json lists all")
+        terminal.print_text(f"... and {count:,} decisions in further rows; -o json lists all")
 
 
 def as_json(found: SignedReplay) -> dict[str, object]:

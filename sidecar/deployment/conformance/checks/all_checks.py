@@ -5,8 +5,8 @@
 
 from typing import Any
 
-from sidecar.cli.conformance.check import Check
-from sidecar.cli.conformance.checks import (
+from sidecar.deployment.conformance.check import Check
+from sidecar.deployment.conformance.checks import (
     continuity,
     coordination,
     distributed,
@@ -22,9 +22,9 @@ from sidecar.cli.conformance.checks import (
     tracing,
     trust,
 )
-from sidecar.cli.conformance.checks.console import surfaces
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import View
+from sidecar.deployment.conformance.checks.console import surfaces
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import View
 
 ON_VIEW: tuple[Check[View], ...] = (*read_only.STATUS, *read_only.REQUESTS, *read_only.LOG)
 

@@ -2,11 +2,11 @@
 
 import asyncio
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import until_contained, until_failed, until_open
-from sidecar.cli.conformance.view import unmet_validations
-from sidecar.cli.local_fleet.processes import paused
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import until_contained, until_failed, until_open
+from sidecar.deployment.conformance.view import unmet_validations
+from sidecar.deployment.local_fleet.processes import paused
 
 AVAILABLE = 200
 

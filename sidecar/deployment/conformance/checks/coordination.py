@@ -5,17 +5,17 @@ import json
 
 import msgspec
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import (
+from sidecar.core import canonical
+from sidecar.core.objects.epoch import PolicyRef, RoutesRef
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import (
     answered,
     until_answered,
     until_contained,
     until_failed,
     until_open,
 )
-from sidecar.core import canonical
-from sidecar.core.objects.epoch import PolicyRef, RoutesRef
 
 
 @covers("1.2", "3.2", "9.3")

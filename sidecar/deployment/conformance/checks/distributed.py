@@ -2,21 +2,21 @@
 
 import msgspec
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.gate import Gate
-from sidecar.cli.conformance.symptoms import (
+from sidecar.core import canonical
+from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.trust import Mark
+from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.gate import Gate
+from sidecar.deployment.conformance.symptoms import (
     until_answered,
     until_contained,
     until_failed,
     until_open,
 )
-from sidecar.cli.conformance.view import codes
-from sidecar.cli.local_fleet.processes import paused
-from sidecar.core import canonical
-from sidecar.core.objects.epoch import Epoch
-from sidecar.core.objects.trust import Mark
-from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.view import codes
+from sidecar.deployment.local_fleet.processes import paused
 
 
 @covers("2.4", "3.8", "4.6", "8.6", "9.2", "9.7")

@@ -3,12 +3,12 @@
 import asyncio
 from http import HTTPStatus
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.demands import in_force, put_profile
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import permitted, until_answered, until_open
-from sidecar.cli.conformance.view import View, verdict
-from sidecar.cli.conformance.watched_disk import WatchedDisk
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.demands import in_force, put_profile
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import permitted, until_answered, until_open
+from sidecar.deployment.conformance.view import View, verdict
+from sidecar.deployment.conformance.watched_disk import WatchedDisk
 
 CHECKPOINT_AGE_MS = 1_500
 

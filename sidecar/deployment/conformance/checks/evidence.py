@@ -7,15 +7,15 @@ from pathlib import Path
 from typing import Any
 
 from sidecar.audit.format import segments
-from sidecar.cli.conformance.check import BrokenError, covers, expect, settle
-from sidecar.cli.conformance.deployment import DOMAIN, Deployment
-from sidecar.cli.conformance.symptoms import contained, until_open
-from sidecar.cli.conformance.view import View
-from sidecar.cli.output.console import VERIFICATION_FAILED
 from sidecar.core.log import checkpoint, merkle, note, tiles
 from sidecar.core.log.checkpoint import Checkpoint
 from sidecar.core.log.merkle import Tree
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.check import BrokenError, covers, expect, settle
+from sidecar.deployment.conformance.deployment import DOMAIN, Deployment
+from sidecar.deployment.conformance.symptoms import contained, until_open
+from sidecar.deployment.conformance.view import View
+from sidecar.terminal import VERIFICATION_FAILED
 
 OK = 200
 

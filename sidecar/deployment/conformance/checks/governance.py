@@ -3,9 +3,9 @@
 import json
 import shutil
 
-from sidecar.cli.conformance.check import covers, expect
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.output.console import VERIFICATION_FAILED
+from sidecar.deployment.conformance.check import covers, expect
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.terminal import VERIFICATION_FAILED
 
 ENTRIES = "tile/entries"
 

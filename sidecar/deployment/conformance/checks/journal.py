@@ -9,13 +9,13 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.gate import changed
-from sidecar.cli.conformance.symptoms import contained, until_contained, until_open
-from sidecar.cli.conformance.view import Answer, View
-from sidecar.cli.output.console import VERIFICATION_FAILED
 from sidecar.core import canonical
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.gate import changed
+from sidecar.deployment.conformance.symptoms import contained, until_contained, until_open
+from sidecar.deployment.conformance.view import Answer, View
+from sidecar.terminal import VERIFICATION_FAILED
 
 LOAD_S = 0.4
 CLIENTS = 8

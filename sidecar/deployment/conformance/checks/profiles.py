@@ -4,16 +4,16 @@ from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any
 
-from sidecar.cli import bundled_files
-from sidecar.cli.conformance import demands
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.demands import in_force, put_policy, put_profile
-from sidecar.cli.conformance.deployment import DOMAIN, TIMING, Deployment
-from sidecar.cli.conformance.symptoms import permitted, until_answered, until_contained
-from sidecar.cli.conformance.view import View
-from sidecar.cli.manifests import loader
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules.profile import parse
+from sidecar.deployment.conformance import demands
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.demands import in_force, put_policy, put_profile
+from sidecar.deployment.conformance.deployment import DOMAIN, TIMING, Deployment
+from sidecar.deployment.conformance.symptoms import permitted, until_answered, until_contained
+from sidecar.deployment.conformance.view import View
+from sidecar.policy.manifests import loader
+from sidecar.runtime.host import bundled_files
 
 SECTION_10 = tuple(f"10.{number}" for number in range(1, 9))
 SHORT_MS = 1_350

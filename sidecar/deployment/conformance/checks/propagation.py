@@ -9,18 +9,18 @@ from typing import Any
 
 import msgspec
 
-from sidecar.cli import bundled_files
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.demands import in_force
-from sidecar.cli.conformance.deployment import DOMAIN, Deployment
-from sidecar.cli.conformance.region import second_region
-from sidecar.cli.conformance.symptoms import until_answered, until_contained, until_open
-from sidecar.cli.conformance.view import View
-from sidecar.cli.local_fleet.fleet import EPOCH_KEYS
-from sidecar.cli.local_fleet.peer import Peer
-from sidecar.cli.output.console import UNAVAILABLE
 from sidecar.core.objects.epoch import BASELINE, Activation
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.demands import in_force
+from sidecar.deployment.conformance.deployment import DOMAIN, Deployment
+from sidecar.deployment.conformance.region import second_region
+from sidecar.deployment.conformance.symptoms import until_answered, until_contained, until_open
+from sidecar.deployment.conformance.view import View
+from sidecar.deployment.local_fleet.fleet import EPOCH_KEYS
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.runtime.host import bundled_files
+from sidecar.terminal import UNAVAILABLE
 
 MODELS = "/v1/models"
 

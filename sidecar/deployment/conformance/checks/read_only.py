@@ -7,7 +7,9 @@ without a route must never pass.
 import asyncio
 from pathlib import Path
 
-from sidecar.cli.conformance.check import (
+from sidecar.core.decision.validations import VALIDATIONS
+from sidecar.core.reason import BY_CODE
+from sidecar.deployment.conformance.check import (
     BrokenError,
     Check,
     InapplicableError,
@@ -15,10 +17,8 @@ from sidecar.cli.conformance.check import (
     expect,
     settle,
 )
-from sidecar.cli.conformance.view import View, gauge, unmet_validations
-from sidecar.cli.local_fleet import fleet
-from sidecar.core.decision.validations import VALIDATIONS
-from sidecar.core.reason import BY_CODE
+from sidecar.deployment.conformance.view import View, gauge, unmet_validations
+from sidecar.deployment.local_fleet import fleet
 
 UNROUTED = "/epochgate-conformance/no-such-route"
 MARK = {"x-epochgate-test": "conformance"}  # the audit log shows these requests as tests

@@ -7,10 +7,11 @@ from typing import Any
 
 import msgspec
 
-from sidecar.cli.conformance.check import BrokenError, covers, expect, settle
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.gate import WEIGHTS, changed
-from sidecar.cli.conformance.symptoms import (
+from sidecar.core.objects.epoch import NO_DEMANDS, Runtime
+from sidecar.deployment.conformance.check import BrokenError, covers, expect, settle
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.gate import WEIGHTS, changed
+from sidecar.deployment.conformance.symptoms import (
     answered,
     contained,
     until_answered,
@@ -18,8 +19,7 @@ from sidecar.cli.conformance.symptoms import (
     until_failed,
     until_open,
 )
-from sidecar.cli.local_fleet.processes import paused
-from sidecar.core.objects.epoch import NO_DEMANDS, Runtime
+from sidecar.deployment.local_fleet.processes import paused
 
 APPROVAL = 8  # step of the lifecycle
 

@@ -6,15 +6,15 @@ from dataclasses import replace
 
 import msgspec
 
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.demands import in_force
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.rogue_authority import RogueAuthority
-from sidecar.cli.conformance.symptoms import until_contained, until_failed, until_open
-from sidecar.cli.conformance.view import View
 from sidecar.core.objects import report
 from sidecar.core.objects.report import Report
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.demands import in_force
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.rogue_authority import RogueAuthority
+from sidecar.deployment.conformance.symptoms import until_contained, until_failed, until_open
+from sidecar.deployment.conformance.view import View
 
 LINKS = 5
 BACK = 6  # beats

@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from typing import Any
 
-from sidecar.cli.conformance.check import BrokenError, covers, expect, settle
-from sidecar.cli.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.view import Answer, View
 from sidecar.core import canonical
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
 from sidecar.core.request import parent_decision as parent
+from sidecar.deployment.conformance.check import BrokenError, covers, expect, settle
+from sidecar.deployment.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.view import Answer, View
 
 STEPS = tuple(range(1, 11))
 TRACE = "0af7651916cd43dd8448eb211c80319c"

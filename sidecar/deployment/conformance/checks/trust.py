@@ -2,11 +2,11 @@
 
 import msgspec
 
-from sidecar import signer
-from sidecar.cli.conformance.check import covers, expect
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import until_contained
 from sidecar.core.peers import redis_keys
+from sidecar.deployment.conformance.check import covers, expect
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import until_contained
+from sidecar.runtime.host import signer
 
 ROOTS = ("--key", "trust/keys/root-1.key", "--key", "trust/keys/root-2.key")
 

@@ -9,13 +9,13 @@ import sys
 
 import aiohttp
 
-from sidecar.cli.demo.controls import routes
-from sidecar.cli.demo.controls.actions import Actions
-from sidecar.cli.demo.controls.channel import Channel
-from sidecar.cli.demo.controls.observer import Observer
-from sidecar.cli.local_fleet.processes import HOST
-from sidecar.processes.system import struct_types
-from sidecar.telemetry import http_server
+from sidecar.deployment.demo.controls import routes
+from sidecar.deployment.demo.controls.actions import Actions
+from sidecar.deployment.demo.controls.channel import Channel
+from sidecar.deployment.demo.controls.observer import Observer
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.runtime.process import struct_types
+from sidecar.runtime.telemetry import http_server
 
 SILENCE_S = 10
 

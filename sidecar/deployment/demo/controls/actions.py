@@ -11,10 +11,10 @@ from pathlib import Path
 
 from redis.exceptions import RedisError
 
-from sidecar import clock
 from sidecar.audit.read import tail
-from sidecar.cli.demo.controls.channel import Channel, OperationError, Plan, Request
-from sidecar.cli.demo.controls.observer import Observer
+from sidecar.deployment.demo.controls.channel import Channel, OperationError, Plan, Request
+from sidecar.deployment.demo.controls.observer import Observer
+from sidecar.runtime.host import clock
 
 _PERMIT = re.compile(rb'"decision":"permit","decision_id":"([^"]+)"')
 

@@ -9,7 +9,7 @@ from typing import Literal
 
 import msgspec
 
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.local_fleet.processes import HOST
 
 Operation = Literal[
     "silence", "resume", "cut", "reconnect", "issue", "halt", "clear", "kill", "start"

@@ -8,9 +8,9 @@ from http import HTTPStatus
 
 import aiohttp
 
-from sidecar import randomness
-from sidecar.cli.demo.client import Client, Stream
-from sidecar.cli.demo.controls.channel import OperationError
+from sidecar.deployment.demo.client import Client, Stream
+from sidecar.deployment.demo.controls.channel import OperationError
+from sidecar.runtime.host import randomness
 
 ADOPTION_S = 20
 

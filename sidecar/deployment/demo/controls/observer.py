@@ -13,15 +13,15 @@ from typing import Any
 
 import aiohttp
 
-from sidecar import clock
 from sidecar.audit.read import tail
-from sidecar.cli.demo.client import Answer, Client, Stream
-from sidecar.cli.demo.controls.channel import OperationError, Plan
-from sidecar.cli.demo.controls.family import send_family
-from sidecar.cli.demo.controls.story import Story
-from sidecar.cli.demo.controls.third_peer import Content, ThirdPeer
 from sidecar.core.instant import boot_after
 from sidecar.core.reason import Reason
+from sidecar.deployment.demo.client import Answer, Client, Stream
+from sidecar.deployment.demo.controls.channel import OperationError, Plan
+from sidecar.deployment.demo.controls.family import send_family
+from sidecar.deployment.demo.controls.story import Story
+from sidecar.deployment.demo.controls.third_peer import Content, ThirdPeer
+from sidecar.runtime.host import clock
 
 VISIT_MS = 60_000  # long enough for a look at the other pages
 LOOK_S = 0.1

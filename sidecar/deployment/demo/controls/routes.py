@@ -14,11 +14,11 @@ from collections.abc import Awaitable, Callable
 
 from aiohttp import web
 
-from sidecar.cli.demo.controls.actions import BUTTONS, Actions
-from sidecar.cli.demo.controls.channel import Plan
-from sidecar.cli.demo.controls.observer import Observer
-from sidecar.cli.demo.controls.view import describe
-from sidecar.cli.local_fleet.processes import HOST
+from sidecar.deployment.demo.controls.actions import BUTTONS, Actions
+from sidecar.deployment.demo.controls.channel import Plan
+from sidecar.deployment.demo.controls.observer import Observer
+from sidecar.deployment.demo.controls.view import describe
+from sidecar.deployment.local_fleet.processes import HOST
 
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _PREFLIGHT = {

@@ -6,14 +6,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from sidecar import clock, randomness, signer
-from sidecar.cli.demo.controls.channel import OperationError, Plan
-from sidecar.cli.local_fleet.peer import Peer
 from sidecar.core import canonical, envelope
 from sidecar.core.objects import beat, epoch, halt, trust
 from sidecar.core.objects.trust import Mark, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.deployment.demo.controls.channel import OperationError, Plan
+from sidecar.deployment.local_fleet.peer import Peer
+from sidecar.runtime.host import clock, randomness, signer
 
 SEED_BYTES = 32
 

@@ -3,13 +3,13 @@
 from dataclasses import asdict
 from typing import Any
 
-from sidecar import clock
-from sidecar.cli.demo.client import Answer, Stream
-from sidecar.cli.demo.controls.actions import BUTTONS, FAULTS, Actions
-from sidecar.cli.demo.controls.channel import Plan
-from sidecar.cli.demo.controls.observer import WINDOW_MS, Observer
-from sidecar.cli.demo.controls.story import CHAT, MODELS, explain
 from sidecar.core.reason import Reason
+from sidecar.deployment.demo.client import Answer, Stream
+from sidecar.deployment.demo.controls.actions import BUTTONS, FAULTS, Actions
+from sidecar.deployment.demo.controls.channel import Plan
+from sidecar.deployment.demo.controls.observer import WINDOW_MS, Observer
+from sidecar.deployment.demo.controls.story import CHAT, MODELS, explain
+from sidecar.runtime.host import clock
 
 SHOWN_TOKENS = 28  # the text then starts again, so that words do not move while people read them
 SILENT_MS = 1000  # five beats

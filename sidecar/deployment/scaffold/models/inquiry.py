@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field
 from http import HTTPStatus
 
-from sidecar import clock
-from sidecar.cli.scaffold import probe
-from sidecar.cli.scaffold.probe import Json
-from sidecar.config.traffic import Address
 from sidecar.core.instant import BootNs, ms_until
+from sidecar.deployment.scaffold import probe
+from sidecar.deployment.scaffold.probe import Json
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
 
 _NOT_READY = (
     0, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE,

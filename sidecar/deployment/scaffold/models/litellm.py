@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
-from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
-from sidecar.cli.scaffold.probe import Json, member, objects, texts
+from sidecar.deployment.scaffold.models.inquiry import Inquiry, RefusedError
+from sidecar.deployment.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
+from sidecar.deployment.scaffold.probe import Json, member, objects, texts
 
 KEY_VARIABLE = "LITELLM_MASTER_KEY"  # the proxy reads its key from this variable, too
 

@@ -9,9 +9,9 @@ import json
 import re
 from collections import defaultdict
 
-from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
-from sidecar.cli.scaffold.probe import Json, member, objects, texts
+from sidecar.deployment.scaffold.models.inquiry import Inquiry, RefusedError
+from sidecar.deployment.scaffold.models.model_list import ENTRIES_MAX, UNKNOWN, Answer, Entry
+from sidecar.deployment.scaffold.probe import Json, member, objects, texts
 
 _WEIGHTS = re.compile(r"^FROM .*sha256[-:]([0-9a-f]{64})", re.MULTILINE)
 

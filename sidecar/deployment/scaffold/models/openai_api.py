@@ -4,9 +4,9 @@ import itertools
 import re
 from collections import defaultdict
 
-from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import ENTRIES_MAX, Answer, Entry
-from sidecar.cli.scaffold.probe import Json, member, objects, texts
+from sidecar.deployment.scaffold.models.inquiry import Inquiry, RefusedError
+from sidecar.deployment.scaffold.models.model_list import ENTRIES_MAX, Answer, Entry
+from sidecar.deployment.scaffold.probe import Json, member, objects, texts
 
 _FILE_OPTIONS = ("--model", "-m", "--hf-repo", "-hf")  # of llama-server
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 import msgspec
 import yaml
 
-from sidecar.cli.scaffold.models.model_list import ModelList
 from sidecar.core.rules.served_models import ServedModelBody
+from sidecar.deployment.scaffold.models.model_list import ModelList
 
 _EXAMPLE = """\
 # A route can name its models, so that a halt stops a model under each of its names:

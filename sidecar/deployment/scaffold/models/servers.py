@@ -2,18 +2,18 @@
 
 from msgspec import UNSET
 
-from sidecar import clock
-from sidecar.cli.scaffold.models import litellm, model_list, ollama, openai_api
-from sidecar.cli.scaffold.models.inquiry import Inquiry, RefusedError
-from sidecar.cli.scaffold.models.model_list import Answer, Entry, ModelList
-from sidecar.cli.scaffold.probe import texts
-from sidecar.config.traffic import Address
 from sidecar.core import canonical
 from sidecar.core.instant import boot_after
 from sidecar.core.request.model_names import Spelling
 from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy_body import PolicyBody
+from sidecar.deployment.scaffold.models import litellm, model_list, ollama, openai_api
+from sidecar.deployment.scaffold.models.inquiry import Inquiry, RefusedError
+from sidecar.deployment.scaffold.models.model_list import Answer, Entry, ModelList
+from sidecar.deployment.scaffold.probe import texts
+from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.host import clock
 
 NO_ANSWER = ModelList(remark="the service does not answer")
 # Ensembles and pipelines are missing from their lists, so a list would promise too much.

@@ -9,8 +9,8 @@ from typing import Final
 from sidecar.core.request.head import RequestHead
 from sidecar.fence import protocols
 from sidecar.fence.protocols import TELLING_HEADERS, form_of
-from sidecar.proxy.error_forms import json_rpc
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
+from sidecar.gate.proxy.error_forms import json_rpc
+from sidecar.gate.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
 
 SEARCHED_BYTES: Final = 4096  # of a head that the parser has refused
 

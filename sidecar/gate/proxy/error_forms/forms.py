@@ -10,7 +10,7 @@ import msgspec
 
 from sidecar.core.instant import Now
 from sidecar.fence.protocols import PROBLEM, Error, Form, Members, RequestId
-from sidecar.proxy.error_forms.failure import Failure
+from sidecar.gate.proxy.error_forms.failure import Failure
 
 _encode = msgspec.json.Encoder().encode
 

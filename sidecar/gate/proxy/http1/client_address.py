@@ -10,7 +10,7 @@ import ipaddress
 from typing import Literal
 
 from sidecar.core.request.head import Header
-from sidecar.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 
 NAME = b"x-forwarded-for"
 ANNOTATION = "client-address"

@@ -14,9 +14,9 @@ from typing import Final
 
 from httptools import HttpParserUpgrade, HttpRequestParser, HttpResponseParser
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
+from sidecar.runtime.config.sections import Limits
 
 TOKEN = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+")
 # The bytes that a head may contain besides CRLF: tab, space, visible ASCII and obs-text.

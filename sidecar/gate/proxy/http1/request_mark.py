@@ -7,7 +7,7 @@ import re
 
 from sidecar.core.log.record import TEST_ANNOTATION
 from sidecar.core.request.head import RequestHead
-from sidecar.proxy.http1.header_names import TEST_HEADER
+from sidecar.gate.proxy.http1.header_names import TEST_HEADER
 
 Annotations = tuple[tuple[str, str], ...]
 

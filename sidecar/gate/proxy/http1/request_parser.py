@@ -22,15 +22,15 @@ from functools import lru_cache
 
 from httptools import HttpParserError, HttpRequestParser
 
-from sidecar.config.sections import Limits
 from sidecar.core.log.record import WEBSOCKET_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import WEBSOCKET_LINE, Header, RequestHead
 from sidecar.core.request.parent_decision import UNCHECKED
 from sidecar.core.rules.routes import EXEMPT_METHODS
-from sidecar.proxy.http1 import header_names, request_mark, websocket_handshake
-from sidecar.proxy.http1.body_decoder import BodyLimits, ChunkedDecoder
-from sidecar.proxy.http1.header_names import Collector
+from sidecar.gate.proxy.http1 import header_names, request_mark, websocket_handshake
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits, ChunkedDecoder
+from sidecar.gate.proxy.http1.header_names import Collector
+from sidecar.runtime.config.sections import Limits
 
 LINE = re.compile(rb"([A-Z]{3,16}) ([\x21-\x7e]+) HTTP/1\.([01])\r\n")
 OTHER_VERSION = re.compile(rb"[A-Z]{3,16} [\x21-\x7e]+ HTTP/[0-9]\.[0-9]\r\n")

@@ -16,11 +16,11 @@ from typing import Final
 
 from httptools import HttpParserError, HttpResponseParser
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
-from sidecar.proxy.http1 import header_names, websocket_handshake
-from sidecar.proxy.http1.header_names import Collector
+from sidecar.gate.proxy.http1 import header_names, websocket_handshake
+from sidecar.gate.proxy.http1.header_names import Collector
+from sidecar.runtime.config.sections import Limits
 
 LINE = re.compile(rb"HTTP/1\.([01]) ([1-5][0-9][0-9])(?: [\t\x20-\x7e\x80-\xff]*)?\r\n")
 BARE_STATUS = re.compile(rb"[^\r\n]*\n")  # a status line that ends with a bare LF

@@ -9,10 +9,10 @@ Source: RFC 9112.
 from http import HTTPStatus
 
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.http1.client_address import with_forwarded_for
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import ResponseHead
-from sidecar.proxy.http1.websocket_handshake import UPGRADE_LINES
+from sidecar.gate.proxy.http1.client_address import with_forwarded_for
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import ResponseHead
+from sidecar.gate.proxy.http1.websocket_handshake import UPGRADE_LINES
 
 STATUS_LINES = {
     status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode("ascii")

@@ -18,12 +18,12 @@ import asyncio
 import select
 from typing import Any, Protocol, cast
 
-from sidecar.clock import Clock
 from sidecar.core.decision.gate import Exempt, Permit
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy import send_queue
-from sidecar.proxy.upstream.keep_alive import KeepAlive
+from sidecar.gate.proxy import send_queue
+from sidecar.gate.proxy.upstream.keep_alive import KeepAlive
+from sidecar.runtime.host.clock import Clock
 
 RESENDABLE_METHODS = frozenset({b"GET", b"HEAD"})  # they have no body and no side effects
 # On an idle connection. macOS has no POLLRDHUP, and reports the end of the stream as POLLIN.

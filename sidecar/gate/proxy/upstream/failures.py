@@ -10,13 +10,13 @@
 import errno
 import os
 
-from sidecar.config.sections import Timeouts
 from sidecar.core.decision.problem import Problem
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.http1.response_parser import ResponseHead
-from sidecar.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
+from sidecar.gate.proxy.http1.response_parser import ResponseHead
+from sidecar.gate.proxy.upstream.connection import RESENDABLE_METHODS, UpstreamConnection
+from sidecar.runtime.config.sections import Timeouts
 
 CLOSED_AT_ONCE = "the upstream accepted connections, but closed them before the request was sent"
 

@@ -15,14 +15,14 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 
-from sidecar.clock import Clock
-from sidecar.config import sections
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.upstream import failures
-from sidecar.proxy.upstream.connection import UpstreamConnection
-from sidecar.proxy.upstream.keep_alive import KeepAlive
+from sidecar.gate.proxy.upstream import failures
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection
+from sidecar.gate.proxy.upstream.keep_alive import KeepAlive
+from sidecar.runtime.config import sections
+from sidecar.runtime.host.clock import Clock
 
 Waiter = Callable[[UpstreamConnection | None], None]
 

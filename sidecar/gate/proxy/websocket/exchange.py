@@ -17,12 +17,12 @@ from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
-from sidecar.proxy.context import Connection, Outcome, ProxyContext
-from sidecar.proxy.exchange import Exchange
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import SWITCHING
-from sidecar.proxy.websocket.frames import FrameTracker, close_frame
-from sidecar.proxy.websocket.response import HandshakeResponse
+from sidecar.gate.proxy.context import Connection, Outcome, ProxyContext
+from sidecar.gate.proxy.exchange import Exchange
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import SWITCHING
+from sidecar.gate.proxy.websocket.frames import FrameTracker, close_frame
+from sidecar.gate.proxy.websocket.response import HandshakeResponse
 
 TURN_FRAMES = 256  # frames of a client in one turn of the event loop, so that others get a turn
 IDLE = Problem("", hint="neither side has sent anything for too long")  # no fault of the upstream

@@ -1,12 +1,12 @@
 """The answer to a WebSocket handshake: status 101 and frames, or an ordinary response."""
 
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import SWITCHING, ResponseParser
-from sidecar.proxy.http1.websocket_handshake import UPGRADE_LINES
-from sidecar.proxy.response import Response
-from sidecar.proxy.websocket.frames import FrameTracker
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import SWITCHING, ResponseParser
+from sidecar.gate.proxy.http1.websocket_handshake import UPGRADE_LINES
+from sidecar.gate.proxy.response import Response
+from sidecar.gate.proxy.websocket.frames import FrameTracker
 
 
 class HandshakeResponse(Response):

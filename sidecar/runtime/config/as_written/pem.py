@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO
 
-from sidecar import saved_text
+from sidecar.runtime.host import saved_text
 
 _BLANK_LINES_INSIDE = re.compile(
     r"\n(?:[ \t]*\n)++(?=[A-Za-z0-9+/=]+[ \t]*$|-----END)", re.MULTILINE

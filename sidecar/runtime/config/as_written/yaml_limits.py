@@ -11,7 +11,7 @@ from typing import Any, cast
 
 import yaml
 
-from sidecar.config.as_written.white_space import TabTolerantLoader
+from sidecar.runtime.config.as_written.white_space import TabTolerantLoader
 
 DEPTH_MAX = 100
 VALUES_MAX = 2_000_000  # in one document of another program, with its aliases expanded

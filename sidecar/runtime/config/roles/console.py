@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from sidecar.config.credential_files import SecretFile, ServerTlsFiles
-from sidecar.config.field import Field, Unit
-from sidecar.config.sections import PeerAddress
-from sidecar.config.traffic import Address
+from sidecar.runtime.config.credential_files import SecretFile, ServerTlsFiles
+from sidecar.runtime.config.field import Field, Unit
+from sidecar.runtime.config.sections import PeerAddress
+from sidecar.runtime.config.traffic import Address
 
 CONSOLE = "ConsoleConfig"
 DEFAULT_ADDRESS = Address("127.0.0.1", 17020)

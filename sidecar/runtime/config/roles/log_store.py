@@ -6,10 +6,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from sidecar.config.credential_files import SecretFile
-from sidecar.config.field import Field, Unit
-from sidecar.config.problem import Problem
-from sidecar.config.traffic import Address
+from sidecar.runtime.config.credential_files import SecretFile
+from sidecar.runtime.config.field import Field, Unit
+from sidecar.runtime.config.problem import Problem
+from sidecar.runtime.config.traffic import Address
 
 LOG_STORE = "LogStoreConfig"
 

@@ -14,10 +14,10 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from sidecar import saved_text
-from sidecar.config.sections import PeerAddress, Sink
 from sidecar.core.objects import trust
 from sidecar.core.reason import ProtocolError
+from sidecar.runtime.config.sections import PeerAddress, Sink
+from sidecar.runtime.host import saved_text
 
 VARIABLE = "EPOCHGATE_POD_PASSWORD_FILE"
 _OWN_FILE, _SHARED_FILE = "token", "log-store"

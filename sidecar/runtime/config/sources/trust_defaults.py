@@ -6,10 +6,10 @@ these values with the signed limits, like values that the file states (`check.ag
 
 from pathlib import Path
 
-from sidecar import file_kind, saved_text
 from sidecar.core.objects import trust
 from sidecar.core.reason import ProtocolError
-from sidecar.file_kind import FileKind
+from sidecar.runtime.host import file_kind, saved_text
+from sidecar.runtime.host.file_kind import FileKind
 
 ORIGIN = "trust document"
 

@@ -11,11 +11,11 @@ import difflib
 import re
 from collections.abc import Collection, Iterable, Mapping
 
-from sidecar.config import yaml_document
-from sidecar.config.field import Field
-from sidecar.config.keys import TABLES
-from sidecar.config.problem import ConfigError, Problem, suggestion
-from sidecar.config.yaml_document import Items, Node, Scalar
+from sidecar.runtime.config import yaml_document
+from sidecar.runtime.config.field import Field
+from sidecar.runtime.config.keys import TABLES
+from sidecar.runtime.config.problem import ConfigError, Problem, suggestion
+from sidecar.runtime.config.yaml_document import Items, Node, Scalar
 
 _PREFIX = "EPOCHGATE_"
 _OF_COMMANDS = ("EPOCHGATE_CONTEXT", "EPOCHGATE_TRACEBACK")

@@ -10,9 +10,9 @@ from sidecar.core.lease.authority_watch import (
     BeatsRead,
 )
 from sidecar.core.reason import Reason
-from sidecar.telemetry import logs
-from sidecar.telemetry.diagnosis import problems
-from sidecar.telemetry.logs import Log
+from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry.diagnosis import problems
+from sidecar.runtime.telemetry.logs import Log
 
 REPEAT_MS = 60_000  # a problem is logged again while it lasts
 _WRONG_DATE = frozenset({Reason.BEAT_STALE.code, Reason.BEAT_FROM_FUTURE.code})

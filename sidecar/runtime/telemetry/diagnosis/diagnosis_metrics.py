@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from sidecar.core.decision.snapshot import Snapshot
 from sidecar.core.lease.authority_watch import AuthorityState, AuthorityWatch
-from sidecar.telemetry.series import Gauge
+from sidecar.runtime.telemetry.series import Gauge
 
 _MS_PER_S = 1000
 

@@ -6,7 +6,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import ExportLogsSer
 from sidecar.audit.sinks import refusals, shipper
 from sidecar.audit.sinks.otlp.logs import OtlpPost
 from sidecar.audit.sinks.otlp.traces import OtlpTracesPost
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import ShipperRig, settings
 

@@ -12,7 +12,7 @@ from opentelemetry.proto.collector.logs.v1.logs_service_pb2 import (
 from sidecar.audit.sinks.feed import Entry
 from sidecar.audit.sinks.otlp import logs
 from sidecar.audit.sinks.otlp.logs import OtlpPost
-from sidecar.processes.parts.sinks import in_thread
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit.journals import ORIGIN
 from tests.audit.sinks.parts import Receiver, entries, settings
 from tests.audit.sinks.test_opa import TRACE, records

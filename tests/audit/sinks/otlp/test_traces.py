@@ -15,12 +15,12 @@ from sidecar.audit.sinks.otlp import ended_requests
 from sidecar.audit.sinks.otlp.traces import OtlpTracesPost
 from sidecar.core.decision.gate import Denial, Gate
 from sidecar.core.reason import Reason
-from sidecar.processes.parts.sinks import in_thread
-from tests import builders
+from sidecar.gate.recording.sinks import in_thread
 from tests.audit import journals
 from tests.audit.journals import HEAD, ORIGIN
 from tests.audit.sinks.otlp.test_logs import attributes
 from tests.audit.sinks.parts import entries, settings
+from tests.support import builders
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 SNAPSHOT = journals.make_snapshot()

@@ -25,15 +25,15 @@ import aiohttp
 import uvloop
 from redis import RedisError
 
-from sidecar import signer
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.configuration import Timing
-from sidecar.cli.local_fleet.fleet import Fleet, running
-from sidecar.cli.local_fleet.processes import Process
 from sidecar.core import envelope
 from sidecar.core.objects import halt, report
 from sidecar.core.peers import redis_keys
-from tests.chaos.stolen_pod.thief import ATTACKS, DOMAIN
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.configuration import Timing
+from sidecar.deployment.local_fleet.fleet import Fleet, running
+from sidecar.deployment.local_fleet.processes import Process
+from sidecar.runtime.host import signer
+from tests.campaigns.chaos.stolen_pod.thief import ATTACKS, DOMAIN
 
 STOLEN_SERVICE, NEW_SERVICE = "stolen", "late"
 SERVICES = (STOLEN_SERVICE, "chat", "embed", "rerank", "speech")
@@ -135,7 +135,7 @@ class _Run:
             "ports": [int(address.rpartition(":")[2]) for address in addresses],
             "seconds": self.options.seconds + 5 * WAIT_MAX_S,
         }  # fmt: skip
-        command = [sys.executable, "-m", "tests.chaos.stolen_pod.thief", json.dumps(plan)]
+        command = [sys.executable, "-m", "tests.campaigns.chaos.stolen_pod.thief", json.dumps(plan)]
         thief = Process("thief", command, self.fleet.folder / "thief.log")
         with processes.ending(thief):
             thief.start()

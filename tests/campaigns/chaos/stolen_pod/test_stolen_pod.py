@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.chaos.stolen_pod import scenario
-from tests.chaos.stolen_pod.thief import ATTACKS
+from tests.campaigns.chaos.stolen_pod import scenario
+from tests.campaigns.chaos.stolen_pod.thief import ATTACKS
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 

@@ -21,14 +21,14 @@ from urllib.parse import urlsplit
 import uvloop
 import yaml
 
-from sidecar import signer
-from sidecar.cli.local_fleet.processes import HOST
 from sidecar.core import canonical
 from sidecar.core.log import checkpoint, note, tlog_witness
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.peers import pod_keys, redis_keys
-from tests import builders
-from tests.long_run import say
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.runtime.host import signer
+from tests.support import builders
+from tests.support.long_run import say
 
 DOMAIN = "chaos"
 TICK_S = 0.1  # each attack acts at most once in this time

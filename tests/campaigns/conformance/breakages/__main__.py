@@ -9,10 +9,10 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from sidecar.cli.conformance.view import PATIENCE_S
-from tests.conformance.breakages.breakage import NOTICED, UNCLEAR
-from tests.conformance.breakages.rows import BREAKAGES, SUBTLE
-from tests.paths import ROOT
+from sidecar.deployment.conformance.view import PATIENCE_S
+from tests.campaigns.conformance.breakages.breakage import NOTICED, UNCLEAR
+from tests.campaigns.conformance.breakages.rows import BREAKAGES, SUBTLE
+from tests.support.paths import ROOT
 
 LIMIT_S = 6  # for a symptom; the slowest one, EG807, takes three times the ttl of 1.5 s
 

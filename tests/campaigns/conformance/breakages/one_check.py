@@ -7,12 +7,12 @@ from dataclasses import asdict
 from pathlib import Path
 
 import sidecar
-from sidecar.cli.conformance import campaign
-from sidecar.cli.conformance.checks import all_checks
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import until_open
-from sidecar.cli.local_fleet.fleet import running
-from tests.integration.forks import forked_fleets
+from sidecar.deployment.conformance import campaign
+from sidecar.deployment.conformance.checks import all_checks
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import until_open
+from sidecar.deployment.local_fleet.fleet import running
+from tests.system.integration.forks import forked_fleets
 
 
 async def launch(deployment, limit_s):

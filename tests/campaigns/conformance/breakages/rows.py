@@ -1,6 +1,6 @@
 """For each conformance check, the smallest changes of the product that it has to notice."""
 
-from tests.conformance.breakages.breakage import Breakage
+from tests.campaigns.conformance.breakages.breakage import Breakage
 
 LIMITS = "core/rules/effective_limits.py"
 GATE = "core/decision/gate.py"
@@ -22,15 +22,15 @@ SUBTLE = (
     Breakage("power_loss", "records-not-flushed", "record of a permit is not flushed",
              "audit/write/flush.py", "atomic_file.sync_data(self.segment)", "pass"),
     Breakage("power_loss", "checkpoint-not-flushed", "after a power loss: .* checkpoint",
-             "atomic_file.py", "margin)\n        sync(descriptor)", "margin)"),
+             "runtime/host/atomic_file.py", "margin)\n        sync(descriptor)", "margin)"),
     Breakage("power_loss", "folder-not-flushed", "folder was never flushed",
-             "atomic_file.py", "    sync_folder(path.parent)", "    pass"),
+             "runtime/host/atomic_file.py", "    sync_folder(path.parent)", "    pass"),
     Breakage("power_loss", "signed-before-flushed", "but the checkpoint covers",
              SEQUENCER, "next_segment = flush.run()",
              "checkpoint and checkpoints.write(flush.folder, checkpoints.sign_checkpoint("
              "checkpoint, self._signer)); next_segment = flush.run()"),
     Breakage("demanded_durability", "strict-ignored", "response began before",
-             "proxy/context.py", " or permit.snapshot.profile.strict", ""),
+             "gate/proxy/context.py", " or permit.snapshot.profile.strict", ""),
     Breakage("demanded_drain", "limit-ignored", r"ended \d{4} ms after", *ANY_DRAIN),
     Breakage("demanded_drain", "limit-doubled", r"ended (19|2\d)\d\d ms after",
              GATE, "+ drain_ms * NS_PER_MS", "+ 2 * drain_ms * NS_PER_MS"),
@@ -85,7 +85,7 @@ BREAKAGES = (
     Breakage("descended_request", "denied-parent-counts", "the child of .* got 200",
              "core/request/parent_decision.py", "return Reason.PARENT_DENIED\n", "return None\n"),
     Breakage("witnessed_log", "witness-ignored", SERVES,
-             "processes/parts/cosignatures.py",
+             "gate/recording/cosignatures.py",
              "self._place_hold(Hold(error.reason, HoldKind.LATCHED))", "pass"),
     Breakage("proved_decision", "inclusion-unchecked", "changed: exit 0",
              "core/log/proof_bundle.py", "if not merkle.verify_", "if False and merkle.verify_"),
@@ -165,19 +165,19 @@ BREAKAGES = (
     Breakage("demanded_records", "demand-ignored", "contains the path",
              LIMITS, "policy.paths and not profile.omits_paths", "policy.paths"),
     Breakage("shown_validations", "name-missing", "validations shown",
-             "telemetry/state.py", '"name": verdict.name', '"name": ""'),
+             "runtime/telemetry/state.py", '"name": verdict.name', '"name": ""'),
     Breakage("consistent_state", "lease-missing", "running with lease None",
-             "telemetry/state.py", "_lease(snapshot.lease, now)", "None"),
+             "runtime/telemetry/state.py", "_lease(snapshot.lease, now)", "None"),
     Breakage("available_status", "probe-missing", "/livez answered 404",
-             "telemetry/status_port.py", '"/livez": livez, ', ""),
+             "runtime/telemetry/status_port.py", '"/livez": livez, ', ""),
     Breakage("unrouted_request", "code-missing", "another code",
              "fence/protocols.py", '"code": error.code, "param"', '"code": None, "param"'),
     Breakage("refused_methods", "trace-accepted", "TRACE got 403",
-             "proxy/http1/request_parser.py", "if method not in METHODS:", "if False:"),
+             "gate/proxy/http1/request_parser.py", "if method not in METHODS:", "if False:"),
     Breakage("verified_log", "records-not-linked", "prev is not the digest",
              "audit/write/journal.py", "self.prev = _sha256(line).hexdigest()", "pass"),
     Breakage("console_demo", "button-does-nothing", f"{SERVES}|still signs",
-             "cli/demo/supervisor.py", "process.send(signal.SIGSTOP)", "pass"),
+             "deployment/demo/supervisor.py", "process.send(signal.SIGSTOP)", "pass"),
     Breakage("console_governance", "halts-not-shown", "does not show the halt",
              "console/governance/part.py", "in view.orders.orders", "in ()"),
     Breakage("console_proof", "envelopes-missing", "did not check|proof: exit",

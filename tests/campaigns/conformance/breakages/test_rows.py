@@ -5,9 +5,9 @@ from dataclasses import replace
 
 import pytest
 
-from sidecar.cli.conformance.checks import all_checks
-from tests.conformance.breakages.breakage import MISSED, NOTICED, UNCLEAR
-from tests.conformance.breakages.rows import BREAKAGES
+from sidecar.deployment.conformance.checks import all_checks
+from tests.campaigns.conformance.breakages.breakage import MISSED, NOTICED, UNCLEAR
+from tests.campaigns.conformance.breakages.rows import BREAKAGES
 
 
 def test_each_check_has_a_breakage():

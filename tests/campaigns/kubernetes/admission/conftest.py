@@ -2,8 +2,8 @@ import functools
 
 import pytest
 
-from sidecar.injector import names, template
-from tests.kubernetes.release import NAMESPACE
+from sidecar.kubernetes.injector import names, template
+from tests.campaigns.kubernetes.release import NAMESPACE
 
 WITHOUT_INJECTOR = {"injection": {"mode": "none"}}
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from sidecar.injector import injection
+from sidecar.kubernetes.injector import injection
+from tests.campaigns.kubernetes.api import ApiError, until
+from tests.campaigns.kubernetes.release import GATED, NAMESPACE, POD_SECURITY
 from tests.cli.check import pod_cases
-from tests.kubernetes.api import ApiError, until
-from tests.kubernetes.release import GATED, NAMESPACE, POD_SECURITY
 
 DEBUG = {"epochgate.io/debug": "true"}
 TRUST = "epochgate.io/trust"

@@ -5,12 +5,12 @@ import json
 import pytest
 
 from sidecar.cli.check import manifest_files
-from sidecar.cli.check.kubernetes import admission_checks, workload_checks
-from sidecar.injector import injection, names
+from sidecar.kubernetes.checks import admission_checks, workload_checks
+from sidecar.kubernetes.injector import injection, names
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.release import NAMESPACE
 from tests.cli.check import pod_cases
 from tests.cli.check.pod_cases import CASES, NAMESPACES
-from tests.kubernetes.api import until
-from tests.kubernetes.release import NAMESPACE
 
 
 @pytest.fixture(scope="module")

@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from sidecar.cli.check.inventory import Document, Inventory
-from sidecar.cli.check.kubernetes import admission_checks
 from sidecar.cli.main import main
-from sidecar.injector import injection, names
+from sidecar.deployment.inventory import Document, Inventory
+from sidecar.kubernetes.checks import admission_checks
+from sidecar.kubernetes.injector import injection, names
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.release import GATED, NAMESPACE
 from tests.cli.check import pod_cases
-from tests.kubernetes.api import until
-from tests.kubernetes.release import GATED, NAMESPACE
 
 POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
 OTHER = {"matchLabels": {"a": "b"}}

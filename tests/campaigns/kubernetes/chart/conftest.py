@@ -4,7 +4,7 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.main import epochgate
-from tests.kubernetes.chart.rendering import render
+from tests.campaigns.kubernetes.chart.rendering import render
 
 
 @pytest.fixture(scope="session")

@@ -1,4 +1,4 @@
-"""Generate deploy/plain from the chart: `python -m tests.kubernetes.chart.plain`.
+"""Generate deploy/plain from the chart: `python -m tests.campaigns.kubernetes.chart.plain`.
 
 Helm renders the chart with stand-ins for what differs between users. The stand-ins then become the
 placeholders that deploy/plain/render.sh fills in.
@@ -10,16 +10,16 @@ import re
 
 import yaml
 
-from tests.kubernetes.chart.rendering import helm_template
-from tests.kubernetes.release import NAMESPACE
-from tests.paths import ROOT
+from tests.campaigns.kubernetes.chart.rendering import helm_template
+from tests.campaigns.kubernetes.release import NAMESPACE
+from tests.support.paths import ROOT
 
 FOLDER = ROOT / "deploy" / "plain"
 # The pods of the webhook are replaced when this annotation changes. Its value does not matter.
 CHECKSUM = re.compile(r"(epochgate.io/template-sha256: )[\w-]+")
 HEAD = """\
 # {what}. Do not apply this file itself: render.sh fills it in.
-# Generated from deploy/helm by `python -m tests.kubernetes.chart.plain`.
+# Generated from deploy/helm by `python -m tests.campaigns.kubernetes.chart.plain`.
 """
 NAMESPACE_OBJECT = f"""\
 apiVersion: v1

@@ -5,8 +5,8 @@ import subprocess
 
 import yaml
 
-from tests import programs
-from tests.kubernetes.release import CHART, NAME, NAMESPACE
+from tests.campaigns.kubernetes.release import CHART, NAME, NAMESPACE
+from tests.support import programs
 
 POLICY_API = "admissionregistration.k8s.io/v1/MutatingAdmissionPolicy"
 

@@ -7,9 +7,9 @@ import shutil
 
 import pytest
 
-from tests.kubernetes.api import until
-from tests.kubernetes.chart import monitoring_kinds
-from tests.kubernetes.release import CHART, NAME, NAMESPACE, POD_SECURITY
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.chart import monitoring_kinds
+from tests.campaigns.kubernetes.release import CHART, NAME, NAMESPACE, POD_SECURITY
 
 CREDENTIALS = "epochgate-credentials"
 SHARED = "epochgate-redis-reader"

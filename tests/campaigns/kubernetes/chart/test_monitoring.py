@@ -6,10 +6,10 @@ import re
 import pytest
 import yaml
 
-from tests.kubernetes.chart.rendering import render
-from tests.kubernetes.chart.test_workloads import pod_template
-from tests.kubernetes.release import NAMESPACE
-from tests.paths import ROOT
+from tests.campaigns.kubernetes.chart.rendering import render
+from tests.campaigns.kubernetes.chart.test_workloads import pod_template
+from tests.campaigns.kubernetes.release import NAMESPACE
+from tests.support.paths import ROOT
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,8 @@ The test cluster has no network plugin, so `admits` applies the rules of Kuberne
 
 import pytest
 
-from tests.kubernetes.chart.rendering import render
-from tests.kubernetes.release import GATED, NAMESPACE
+from tests.campaigns.kubernetes.chart.rendering import render
+from tests.campaigns.kubernetes.release import GATED, NAMESPACE
 
 SERVICE, NAME = "epochgate.io/service", "app.kubernetes.io/name"
 NAMESPACES = {"models": GATED, "gitops": {}, "web": {"team": "web"}, "metrics": {"team": "metrics"}}

@@ -6,10 +6,10 @@ import subprocess
 
 import pytest
 
-from tests.kubernetes.chart import plain
-from tests.kubernetes.chart.rendering import Objects, helm_template
-from tests.kubernetes.release import GATED, NAMESPACE
-from tests.paths import ROOT
+from tests.campaigns.kubernetes.chart import plain
+from tests.campaigns.kubernetes.chart.rendering import Objects, helm_template
+from tests.campaigns.kubernetes.release import GATED, NAMESPACE
+from tests.support.paths import ROOT
 
 IMAGE = "registry.example:5000/team/epochgate:1.2"
 
@@ -46,7 +46,7 @@ def certificate(tmp_path_factory):
 
 def test_the_files_are_current():
     outdated = [path.name for path, text in plain.wanted().items() if path.read_text() != text]
-    assert outdated == [], "run: python -m tests.kubernetes.chart.plain"
+    assert outdated == [], "run: python -m tests.campaigns.kubernetes.chart.plain"
 
 
 @pytest.mark.parametrize("webhook", [False, True], ids=["policy", "webhook"])

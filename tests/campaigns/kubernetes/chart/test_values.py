@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.kubernetes.chart.rendering import helm_template
+from tests.campaigns.kubernetes.chart.rendering import helm_template
 
 URLS = ["redis://a", "redis://b", "redis://c"]
 

@@ -10,9 +10,9 @@ from click.testing import CliRunner
 
 from sidecar.cli.examples import examples
 from sidecar.cli.main import epochgate
-from tests.kubernetes.api import until
-from tests.kubernetes.chart.rendering import render
-from tests.kubernetes.release import CHART
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.chart.rendering import render
+from tests.campaigns.kubernetes.release import CHART
 
 OWN_PEERS = {
     "urls": [f"rediss://redis-{number}.example.com:6380" for number in range(3)],

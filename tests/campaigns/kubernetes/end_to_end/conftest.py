@@ -1,8 +1,8 @@
 import pytest
 
-from tests.kubernetes.end_to_end.fleet import Fleet
-from tests.kubernetes.node.node import Node
-from tests.kubernetes.release import NAMESPACE
+from tests.campaigns.kubernetes.end_to_end.fleet import Fleet
+from tests.campaigns.kubernetes.node.node import Node
+from tests.campaigns.kubernetes.release import NAMESPACE
 
 _NODE = pytest.StashKey[Node]()
 

@@ -4,11 +4,11 @@ import re
 import socket
 
 from sidecar.cli.cluster import trial_peers
-from sidecar.cli.scaffold import accounts
-from sidecar.injector.names import SHARED_TOKEN_KEY
-from tests.kubernetes.end_to_end.workload import Workload
-from tests.kubernetes.node.images import ROOT
-from tests.kubernetes.release import GATED, NAME, NAMESPACE, POD_SECURITY
+from sidecar.deployment.scaffold import accounts
+from sidecar.kubernetes.injector.names import SHARED_TOKEN_KEY
+from tests.campaigns.kubernetes.end_to_end.workload import Workload
+from tests.campaigns.kubernetes.node.images import ROOT
+from tests.campaigns.kubernetes.release import GATED, NAME, NAMESPACE, POD_SECURITY
 
 MODELS, RESTRICTED = "models", "restricted-models"
 MORE_SERVICES = " ".join(f"--service={name}" for name in ("chat", "greedy", "slow", "hooked"))

@@ -14,12 +14,17 @@ import pytest
 import yaml
 
 from sidecar.audit.subjects import digest
-from sidecar.cli.scaffold import accounts
-from tests.kubernetes.end_to_end.fleet import LOOPBACK, MODELS, RESTRICTED, documented_commands
-from tests.kubernetes.end_to_end.load import Load, ask
-from tests.kubernetes.end_to_end.workload import PORT
-from tests.kubernetes.node.images import ROOT
-from tests.kubernetes.release import GATED
+from sidecar.deployment.scaffold import accounts
+from tests.campaigns.kubernetes.end_to_end.fleet import (
+    LOOPBACK,
+    MODELS,
+    RESTRICTED,
+    documented_commands,
+)
+from tests.campaigns.kubernetes.end_to_end.load import Load, ask
+from tests.campaigns.kubernetes.end_to_end.workload import PORT
+from tests.campaigns.kubernetes.node.images import ROOT
+from tests.campaigns.kubernetes.release import GATED
 
 # Longer than drain.delay, so the end of a pod has to wait for streams, too.
 STREAM_SECONDS = 7

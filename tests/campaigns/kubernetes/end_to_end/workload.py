@@ -2,8 +2,8 @@
 
 import json
 
-from tests.kubernetes.end_to_end import load
-from tests.kubernetes.node import images
+from tests.campaigns.kubernetes.end_to_end import load
+from tests.campaigns.kubernetes.node import images
 
 PORT = 8000
 

@@ -16,9 +16,9 @@ from types import SimpleNamespace
 
 import yaml
 
-from tests.injector.process import running_injector
-from tests.kubernetes.node.tunnel import Tunnel
-from tests.kubernetes.release import CHART, NAME, NAMESPACE
+from tests.campaigns.kubernetes.node.tunnel import Tunnel
+from tests.campaigns.kubernetes.release import CHART, NAME, NAMESPACE
+from tests.kubernetes.injector.process import running_injector
 
 BY_WEBHOOK = {"test.example/webhook": "required"}
 INJECTOR = "epochgate-injector"

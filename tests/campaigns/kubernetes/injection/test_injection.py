@@ -11,9 +11,18 @@ import pytest
 import yaml
 
 from sidecar.cli.inject import commands
-from sidecar.injector import manifest_yaml, template
-from sidecar.injector.injection import inject
-from tests.injector.samples import (
+from sidecar.kubernetes.injector import manifest_yaml, template
+from sidecar.kubernetes.injector.injection import inject
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.injection import meshes
+from tests.campaigns.kubernetes.injection.local_webhook import (
+    BY_WEBHOOK,
+    INJECTOR,
+    local_webhook,
+    render,
+)
+from tests.campaigns.kubernetes.release import GATED, NAMESPACE, POD_SECURITY
+from tests.kubernetes.injector.samples import (
     FOR_ISTIO,
     OURS,
     PODS,
@@ -26,12 +35,8 @@ from tests.injector.samples import (
     template_text,
     variable,
 )
-from tests.injector.test_manifest_yaml import MEANINGS
-from tests.kubernetes.api import until
-from tests.kubernetes.injection import meshes
-from tests.kubernetes.injection.local_webhook import BY_WEBHOOK, INJECTOR, local_webhook, render
-from tests.kubernetes.release import GATED, NAMESPACE, POD_SECURITY
-from tests.paths import ROOT
+from tests.kubernetes.injector.test_manifest_yaml import MEANINGS
+from tests.support.paths import ROOT
 
 INJECTORS = {"policy": GATED, "webhook": BY_WEBHOOK}
 NAMESPACES = {

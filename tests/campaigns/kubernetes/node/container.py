@@ -13,8 +13,8 @@ from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
-from tests import programs
-from tests.kubernetes.node import images, volumes
+from tests.campaigns.kubernetes.node import images, volumes
+from tests.support import programs
 
 _DEFAULT_CAPABILITIES = {
     "CHOWN", "DAC_OVERRIDE", "FOWNER", "FSETID", "KILL", "SETGID", "SETUID", "SETPCAP",

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 
-from sidecar.cli.local_fleet.processes import valkey_server
+from sidecar.deployment.local_fleet.processes import valkey_server
 
 ROOT = Path(__file__).resolve().parents[3]
 MODEL = "example.org/model:1"

@@ -10,9 +10,9 @@ import os
 import subprocess
 from pathlib import Path
 
-from tests import programs
-from tests.integration.namespaces import Namespace, NotPermittedError
-from tests.kubernetes.control_plane import SERVICE_NETWORK
+from tests.campaigns.kubernetes.control_plane import SERVICE_NETWORK
+from tests.support import programs
+from tests.system.integration.namespaces import Namespace, NotPermittedError
 
 _TABLE = """
 table ip node

@@ -20,13 +20,13 @@ from pathlib import Path
 
 import pytest
 
-from tests import programs
-from tests.integration.namespaces import NotPermittedError
-from tests.kubernetes.api import until
-from tests.kubernetes.node import images, routing
-from tests.kubernetes.node.network import Network
-from tests.kubernetes.node.pod import Pod
-from tests.kubernetes.node.tunnel import Tunnel
+from tests.campaigns.kubernetes.api import until
+from tests.campaigns.kubernetes.node import images, routing
+from tests.campaigns.kubernetes.node.network import Network
+from tests.campaigns.kubernetes.node.pod import Pod
+from tests.campaigns.kubernetes.node.tunnel import Tunnel
+from tests.support import programs
+from tests.system.integration.namespaces import NotPermittedError
 
 # kube-proxy writes its rules at most once a second (`minSyncPeriod`).
 ENDPOINT_DELAY_SECONDS = 1.0

@@ -5,9 +5,9 @@ import time
 from contextlib import suppress
 from datetime import UTC, datetime
 
-from tests.kubernetes.api import ApiError
-from tests.kubernetes.node import volumes
-from tests.kubernetes.node.container import Container, now
+from tests.campaigns.kubernetes.api import ApiError
+from tests.campaigns.kubernetes.node import volumes
+from tests.campaigns.kubernetes.node.container import Container, now
 
 
 class Pod:

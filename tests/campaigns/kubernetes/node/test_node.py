@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.kubernetes.node import images
-from tests.kubernetes.node.node import Node
+from tests.campaigns.kubernetes.node import images
+from tests.campaigns.kubernetes.node.node import Node
 
 
 @pytest.fixture(scope="module")

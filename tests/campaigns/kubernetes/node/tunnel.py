@@ -3,7 +3,7 @@
 import socket
 from contextlib import suppress
 
-from tests.kubernetes.node.port_forward import copy
+from tests.campaigns.kubernetes.node.port_forward import copy
 
 
 class Tunnel:

@@ -6,10 +6,10 @@ and of a mesh's proxy belong to other users.
 
 import pytest
 
-from tests.integration.conftest import forks, world  # noqa: F401 (fixtures)
-from tests.integration.namespaces import Net, NotPermittedError
-from tests.kubernetes.pod.processes import Agent, Model
-from tests.valkey import ValkeyServer
+from tests.campaigns.kubernetes.pod.processes import Agent, Model
+from tests.support.valkey import ValkeyServer
+from tests.system.integration.conftest import forks, world  # noqa: F401 (fixtures)
+from tests.system.integration.namespaces import Net, NotPermittedError
 
 
 @pytest.fixture(scope="session")

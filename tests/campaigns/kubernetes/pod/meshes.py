@@ -8,8 +8,8 @@ import socket
 from contextlib import AsyncExitStack, asynccontextmanager, closing, suppress
 from dataclasses import dataclass
 
-from sidecar.proxy.listener import original_destination
-from tests.integration.test_intercept import user
+from sidecar.gate.proxy.listener import original_destination
+from tests.system.integration.test_intercept import user
 
 _IP_TRANSPARENT = 19
 

@@ -10,11 +10,11 @@ from contextlib import suppress
 import yaml
 from aiohttp import web
 
-from sidecar.pod_network import AGENT_PORT
-from tests.integration.harness import LIMIT_S, Service
-from tests.integration.namespaces import GATE_V4, GATE_V6
-from tests.integration.test_intercept import NOBODY, PORT, ask, user
-from tests.paths import ROOT
+from sidecar.runtime.host.pod_network import AGENT_PORT
+from tests.support.paths import ROOT
+from tests.system.integration.harness import LIMIT_S, Service
+from tests.system.integration.namespaces import GATE_V4, GATE_V6
+from tests.system.integration.test_intercept import NOBODY, PORT, ask, user
 
 TEMPLATE = yaml.safe_load((ROOT / "deploy/helm/files/pod.yaml").read_text())
 PROBE = f"/probe/model/liveness/http/{PORT}/health"

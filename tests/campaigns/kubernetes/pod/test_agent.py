@@ -10,14 +10,14 @@ from contextlib import ExitStack
 
 import pytest
 
-from sidecar import clock
-from sidecar.agent import server, shared_probe
-from sidecar.pod_network import AGENT_PORT, STATUS_PORT
-from sidecar.processes.agent import SIGNAL_WAIT_NS
-from tests.integration.harness import LIMIT_S
-from tests.integration.namespaces import GATE_V4
-from tests.integration.test_intercept import PORT, ask, connect, exchange
-from tests.kubernetes.pod.processes import PROBE, TEMPLATE, get, set_variables, until_ok
+from sidecar.kubernetes.agent import server, shared_probe
+from sidecar.kubernetes.agent.run import SIGNAL_WAIT_NS
+from sidecar.runtime.host import clock
+from sidecar.runtime.host.pod_network import AGENT_PORT, STATUS_PORT
+from tests.campaigns.kubernetes.pod.processes import PROBE, TEMPLATE, get, set_variables, until_ok
+from tests.system.integration.harness import LIMIT_S
+from tests.system.integration.namespaces import GATE_V4
+from tests.system.integration.test_intercept import PORT, ask, connect, exchange
 
 HOOK = f"/drained/model/http/{PORT}/quit"
 
@@ -110,8 +110,17 @@ async def test_the_agent_is_small_and_ends_at_once_if_the_pod_is_not_ending(agen
         agent.process.terminate()
         assert agent.process.wait(LIMIT_S) == 0
     imported = {line.rpartition("|")[2].strip() for line in agent.output().splitlines()}
-    assert "sidecar.agent.prober" in imported
-    large = {"asyncio", "ssl", "aiohttp", "redis", "yaml", "msgspec", "logging", "sidecar.config"}
+    assert "sidecar.kubernetes.agent.prober" in imported
+    large = {
+        "asyncio",
+        "ssl",
+        "aiohttp",
+        "redis",
+        "yaml",
+        "msgspec",
+        "logging",
+        "sidecar.runtime.config",
+    }
     assert imported & large == set()
 
 

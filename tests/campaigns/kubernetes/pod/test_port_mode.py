@@ -7,19 +7,27 @@ import socket
 
 import pytest
 
-from sidecar.agent import port_watch
-from sidecar.agent.port_reservation import reserve
-from sidecar.pod_network import STATUS_PORT, PodNetwork
-from tests.integration.namespaces import GATE_V4, GATE_V6
-from tests.integration.test_intercept import FAMILIES, OTHER, PORT, POST, ask, connect, exchange
-from tests.kubernetes.pod import meshes
-from tests.kubernetes.pod.processes import (
+from sidecar.kubernetes.agent import port_watch
+from sidecar.kubernetes.agent.port_reservation import reserve
+from sidecar.runtime.host.pod_network import STATUS_PORT, PodNetwork
+from tests.campaigns.kubernetes.pod import meshes
+from tests.campaigns.kubernetes.pod.processes import (
     PROBE,
     TEMPLATE,
     get,
     listen,
     set_variables,
     until_ok,
+)
+from tests.system.integration.namespaces import GATE_V4, GATE_V6
+from tests.system.integration.test_intercept import (
+    FAMILIES,
+    OTHER,
+    PORT,
+    POST,
+    ask,
+    connect,
+    exchange,
 )
 
 pytestmark = [pytest.mark.fresh, pytest.mark.trust(ttl_ms=20_000)]

@@ -7,10 +7,13 @@ import socket
 
 import pytest
 
-from sidecar.pod_network import STATUS_PORT
-from tests.integration.harness import LIMIT_S
-from tests.integration.namespaces import GATE_V4, GATE_V6, OUTSIDE_V4, NotPermittedError
-from tests.integration.test_intercept import (
+from sidecar.runtime.host.pod_network import STATUS_PORT
+from tests.campaigns.kubernetes.pod import meshes
+from tests.campaigns.kubernetes.pod.meshes import AMBIENT, ISTIO, LINKERD
+from tests.campaigns.kubernetes.pod.processes import PROBE, get, listen, set_variables, until_ok
+from tests.system.integration.harness import LIMIT_S
+from tests.system.integration.namespaces import GATE_V4, GATE_V6, OUTSIDE_V4, NotPermittedError
+from tests.system.integration.test_intercept import (
     FAMILIES,
     INBOUND,
     NOBODY,
@@ -21,9 +24,6 @@ from tests.integration.test_intercept import (
     knock,
     opened,
 )
-from tests.kubernetes.pod import meshes
-from tests.kubernetes.pod.meshes import AMBIENT, ISTIO, LINKERD
-from tests.kubernetes.pod.processes import PROBE, get, listen, set_variables, until_ok
 
 pytestmark = [
     pytest.mark.fresh,

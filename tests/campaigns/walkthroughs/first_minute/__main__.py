@@ -14,14 +14,14 @@ from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
-from sidecar.cli.output import console
-from tests.clients.environments import MissingProgramError
-from tests.clients.servers.installations import GGUF, LLAMA_CPP, MLSERVER
-from tests.clients.servers.language_servers import llama_server
-from tests.clients.servers.model_servers import ml_server
-from tests.clients.servers.web_servers import mcp_server
-from tests.paths import ROOT
-from tests.walkthroughs.first_minute.trial import Terminal, try_gate
+from sidecar import terminal as console
+from tests.campaigns.walkthroughs.first_minute.trial import Terminal, try_gate
+from tests.support.paths import ROOT
+from tests.system.clients.environments import MissingProgramError
+from tests.system.clients.servers.installations import GGUF, LLAMA_CPP, MLSERVER
+from tests.system.clients.servers.language_servers import llama_server
+from tests.system.clients.servers.model_servers import ml_server
+from tests.system.clients.servers.web_servers import mcp_server
 
 LIMIT_S = 10
 # Name -> the server, its environments, and the policy that `up` has to pick.

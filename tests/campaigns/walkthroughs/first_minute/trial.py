@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-from sidecar.cli.local_fleet.processes import free_ports, listens
+from sidecar.deployment.local_fleet.processes import free_ports, listens
 
 PATIENCE_S = 120
 

@@ -8,10 +8,10 @@ import pytest
 from click.testing import CliRunner, Result
 
 from sidecar.authority.signing.epoch_plan import EpochPlan
-from sidecar.cli.manifests.loader import load_policy, load_routes
 from sidecar.cli.policy.commands import policy
 from sidecar.cli.policy.replay import commands, progress
 from sidecar.cli.policy.replay.progress import Progress
+from sidecar.policy.manifests.loader import load_policy, load_routes
 from tests.audit import journals
 from tests.cli.policy.made import (
     CHAT,

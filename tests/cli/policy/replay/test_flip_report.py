@@ -1,7 +1,7 @@
 """The first lines of each report about an audit log."""
 
 from sidecar.cli.policy.replay import flip_report
-from sidecar.explain.replay.flips import Flips
+from sidecar.policy.replay.flips import Flips
 
 
 def test_the_report_says_how_many_decisions_were_left_out_and_why(capsys):

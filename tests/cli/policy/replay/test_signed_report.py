@@ -3,7 +3,7 @@
 import json
 
 from tests.cli.epoch.test_past import run
-from tests.observed import make_domain
+from tests.support.observed import make_domain
 
 
 def test_the_replay_as_signed_lists_what_was_observed_and_fails_for_a_difference(tmp_path):

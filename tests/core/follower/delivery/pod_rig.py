@@ -10,9 +10,9 @@ from sidecar.core.follower import events as ev
 from sidecar.core.log import merkle
 from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.peers import redis_keys
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.rig import FIRST, PEERS, TRUST, Rig, beat, last_round, of_type
+from tests.support import builders, covering
+from tests.support.builders import now
 
 WHO = covering.identity()
 

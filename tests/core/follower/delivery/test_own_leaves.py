@@ -7,10 +7,10 @@ from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.epoch import Telemetry
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.delivery.pod_rig import ISSUER, WHO, PodRig
 from tests.core.follower.rig import FIRST, FIRST_RAW, TRUST, A, B, C, beat, make_objects
+from tests.support import builders, covering
+from tests.support.builders import now
 
 WORTH_NS = 4000 * NS_PER_MS * 998_000 // 1_000_000  # what is left of a ttl at the nonce
 STRANGER = "5" * 64  # somebody else's report

@@ -11,9 +11,9 @@ from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.objects.report import Lifecycle, Measured
 from sidecar.core.objects.trust import Mark, TrustRef
 from sidecar.core.reason import Reason
-from tests import builders, orders
-from tests.builders import now
 from tests.core.follower.test_reports import make_content
+from tests.support import builders, orders
+from tests.support.builders import now
 
 BEFORE = summarize(make_content(), None, now())
 

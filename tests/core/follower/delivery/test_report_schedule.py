@@ -17,12 +17,12 @@ from sidecar.core.objects import fleet_leaves, report
 from sidecar.core.objects.epoch import Telemetry
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.delivery.pod_rig import ISSUER, WHO, PodRig
 from tests.core.follower.delivery.test_own_leaves import counts_from, serve_proof
 from tests.core.follower.rig import FIRST_RAW, PEERS, TRUST, A, B, C, make_objects
 from tests.core.follower.test_reports import make_content
+from tests.support import builders
+from tests.support.builders import now
 
 CALM = Summary("running", (), 3000, Traffic())
 HELD = LocalStatus(holds=(Hold(Reason.AUDIT_UNWRITABLE, HoldKind.PASSING),))

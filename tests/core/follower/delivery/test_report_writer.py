@@ -2,9 +2,9 @@
 
 from sidecar.core.follower import events as ev
 from sidecar.core.peers import name_proof, redis_keys
-from tests.builders import now
 from tests.core.follower.delivery.pod_rig import WHO, PodRig
 from tests.core.follower.rig import HALT, PEERS, A, B, C, make_reply
+from tests.support.builders import now
 
 SHARED = ("HSET",)
 

@@ -4,8 +4,8 @@ from sidecar.core.follower.holds.beat_holds import BeatHolds
 from sidecar.core.follower.state import FollowerState
 from sidecar.core.objects.halt import NO_HALTS, RECENT_ORDERS, parse_unverified
 from sidecar.core.reason import Reason
-from tests.builders import now, open_beat, order_bytes
 from tests.core.follower.rig import FIRST, HALT, TRUST, beat
+from tests.support.builders import now, open_beat, order_bytes
 
 
 def test_a_hold_lasts_until_its_beat_is_too_old() -> None:

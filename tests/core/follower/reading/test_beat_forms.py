@@ -7,9 +7,9 @@ from sidecar.core.follower.reading.peer_reads import WHOLE_ROUNDS
 from sidecar.core.objects import short_beat
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.core.follower.reading.timed_rig import SHORT, WHOLE, TimedRig
 from tests.core.follower.rig import FIRST, NEXT, PEERS, TRUST, A, B, beat
+from tests.support import builders
 
 SECOND = redis_keys.beat_key("test", builders.open_beat(beat(FIRST, 1, number=2), TRUST).issuer)
 

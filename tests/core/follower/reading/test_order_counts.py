@@ -4,9 +4,9 @@ import pytest
 
 from sidecar.core.follower import events as ev
 from sidecar.core.reason import Reason
-from tests import builders
 from tests.core.follower.reading.timed_rig import TimedRig
 from tests.core.follower.rig import HALT, PEERS, TRUST, A
+from tests.support import builders
 
 POLL_MS = 275
 OTHER = builders.make_order(TRUST, number=3, clears="b" * 32)

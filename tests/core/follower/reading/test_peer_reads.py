@@ -6,8 +6,6 @@ from sidecar.core.follower import events as ev
 from sidecar.core.follower.reading.peer_reads import ORDERS_READ
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import Reason
-from tests import builders
-from tests.builders import now
 from tests.core.follower.reading.timed_rig import HALTS, TIMEOUT_MS, TimedRig
 from tests.core.follower.rig import (
     FIRST,
@@ -22,6 +20,8 @@ from tests.core.follower.rig import (
     make_reply,
     of_type,
 )
+from tests.support import builders
+from tests.support.builders import now
 
 POLICY = redis_keys.blob_key("test", FIRST.predicate.policy.sha256)
 

@@ -14,10 +14,10 @@ from sidecar.core.log import merkle
 from sidecar.core.objects import fleet_leaves, report, short_beat
 from sidecar.core.objects.halt import NO_HALTS
 from sidecar.core.peers import redis_keys
-from tests import builders, covering
-from tests.builders import now
 from tests.core.follower.delivery.pod_rig import ISSUER, WHO, AccountPeer
 from tests.core.follower.rig import FIRST, FIRST_RAW, NEXT_RAW, PEERS, Rig, beat, make_objects
+from tests.support import builders, covering
+from tests.support.builders import now
 
 HALTS = redis_keys.halts_key("test")
 WHOLE, SHORT = redis_keys.beat_key("test", ISSUER), redis_keys.short_beat_key("test", ISSUER)

@@ -3,7 +3,7 @@
 from sidecar.core.issuer.instances.departures import Departures
 from sidecar.core.issuer.instances.member import Life, Member
 from sidecar.core.objects.report import open_report
-from tests import builders
+from tests.support import builders
 
 
 def report(number: int, **changes):

@@ -5,9 +5,9 @@ from sidecar.core.issuer.instances.fleet_tree import FleetTree
 from sidecar.core.log import merkle
 from sidecar.core.objects import fleet_leaves, halt
 from sidecar.core.peers import redis_keys
-from tests import builders
 from tests.core.issuer_pods import Pod, start_pods
 from tests.core.issuer_world import DOMAIN, KEY, PEERS, TRUST, Memory, World
+from tests.support import builders
 
 
 def test_a_halted_pod_loses_its_leaf_and_only_the_last_one_moves() -> None:

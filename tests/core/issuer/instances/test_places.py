@@ -6,9 +6,9 @@ import pytest
 from sidecar.core.issuer import fleet
 from sidecar.core.issuer.events import Condition
 from sidecar.core.issuer.instances.member import Member
-from tests import builders
 from tests.core.issuer_pods import Pod, start_pods
 from tests.core.issuer_world import FIRST, PEERS, REPORTS, World, make_epoch
+from tests.support import builders
 
 
 @pytest.fixture

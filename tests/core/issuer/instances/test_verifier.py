@@ -2,7 +2,7 @@
 
 from sidecar.core import canonical
 from sidecar.core.issuer.instances.verifier import Verifier, hint_of
-from tests import builders
+from tests.support import builders
 
 
 def test_a_report_is_free_while_it_is_early_or_held() -> None:

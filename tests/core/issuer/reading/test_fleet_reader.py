@@ -10,9 +10,9 @@ from sidecar.core.issuer.reading.fleet_reader import BATCHES_MAX, FleetReader
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import LeftOut, Refusal, TooLong
-from tests import builders
 from tests.core.issuer_pods import start_pods
 from tests.core.issuer_world import DOMAIN, PEERS, REPORTS, World
+from tests.support import builders
 
 
 def read(reader: FleetReader, answer, peers=PEERS, **options) -> int:

@@ -5,8 +5,8 @@ import pytest
 from sidecar.core.follower.events import PeerFailed
 from sidecar.core.issuer.events import AskPeer, Condition
 from sidecar.core.issuer.reading.hash_reads import REPORT_MIN_BYTES
-from tests import builders
 from tests.core.issuer_world import PEERS, REPORTS, World
+from tests.support import builders
 
 OLD_ACCOUNT = {"SCAN", "GETRANGE", "UNLINK", "HLEN", "HSTRLEN", "HRANDFIELD"}
 NAMES = {builders.report_body(number).instance for number in (1, 2)}

@@ -8,9 +8,9 @@ from sidecar.core.issuer.standby import claim
 from sidecar.core.issuer.standby.claim import Claim
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
-from sidecar.signer import sign
-from tests import builders
+from sidecar.runtime.host.signer import sign
 from tests.core.issuer_world import CLAIMS, DOMAIN, KEY, PEERS, World
+from tests.support import builders
 
 HIGH = Claim(
     type=claim.TYPE, domain=DOMAIN, process="a" * 32, name="other", reserved=9000,

@@ -12,7 +12,6 @@ from sidecar.core.issuer.events import BeatDue, Command, Condition, Record, Sign
 from sidecar.core.issuer.state import RESERVED_AHEAD
 from sidecar.core.objects import beat
 from sidecar.core.objects.trust import Role
-from tests import builders
 from tests.core.issuer_world import (
     BEAT,
     CLAIMS,
@@ -24,6 +23,7 @@ from tests.core.issuer_world import (
     TRUST,
     World,
 )
+from tests.support import builders
 
 TAKEOVER_BEATS = 2  # reads without a new beat
 

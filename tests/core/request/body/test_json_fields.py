@@ -8,7 +8,7 @@ import pytest
 
 from sidecar.core.request.body.json_fields import BATCH_MAX, ITEMS_MAX, VALUE_MAX_BYTES, JsonFields
 from sidecar.core.request.body.problem import UnreadableError
-from tests.fuzz import json_bodies
+from tests.system.fuzz import json_bodies
 
 MODEL = JsonFields(["model"])
 CALLS = JsonFields(["method", "params.name"], has_batches=True)

@@ -5,7 +5,7 @@ import re
 from sidecar.core.rules.expression.environment import DECLARED, VARIABLES
 from sidecar.core.rules.expression.overload import OVERLOADS
 from sidecar.core.rules.expression.value_types import BOOL, INT, STRING, list_of, map_of
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 DOCUMENT = ROOT / "docs" / "expressions.md"
 

@@ -12,8 +12,8 @@ from sidecar.core.rules import policy
 from sidecar.core.rules.evaluation_context import GETTERS, UNKNOWN_WORKLOAD, EvaluationContext
 from sidecar.core.rules.index import rule_index
 from sidecar.core.rules.routes import NO_ROUTES
-from tests import clauses
 from tests.core.rules.test_policy import compiled, head, raw, rule
+from tests.support import clauses
 
 NOW = Now(BootNs(0), WallMs(0))
 HOSTS = ("a.example", "A.Example.", "a.example:80", "a.example:81", "b", "[::1]", "[0::1]:443")

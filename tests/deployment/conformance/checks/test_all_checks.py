@@ -2,7 +2,7 @@
 
 import pytest
 
-from sidecar.cli.conformance.checks import (
+from sidecar.deployment.conformance.checks import (
     all_checks,
     continuity,
     coordination,
@@ -18,7 +18,7 @@ from sidecar.cli.conformance.checks import (
     tracing,
     trust,
 )
-from sidecar.cli.conformance.checks.console import surfaces
+from sidecar.deployment.conformance.checks.console import surfaces
 
 MODULES = (
     continuity, coordination, distributed, evidence, journal, profiles, runtime, telemetry, tracing,

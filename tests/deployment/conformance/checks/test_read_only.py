@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from sidecar.cli.conformance import runner
-from sidecar.cli.conformance.check import Check, Result
-from sidecar.cli.conformance.checks import read_only
-from sidecar.cli.conformance.view import CHAT, Answer, State, View
-from tests.cli.conformance.deaf import LIMIT_S, DeafView
+from sidecar.deployment.conformance import runner
+from sidecar.deployment.conformance.check import Check, Result
+from sidecar.deployment.conformance.checks import read_only
+from sidecar.deployment.conformance.view import CHAT, Answer, State, View
+from tests.deployment.conformance.deaf import LIMIT_S, DeafView
 
 Change = Callable[[State], None]
 

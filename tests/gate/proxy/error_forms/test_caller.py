@@ -7,13 +7,13 @@ import pytest
 from sidecar.core.decision.gate import Denial
 from sidecar.core.reason import Reason
 from sidecar.fence.protocols import FORMS
-from sidecar.proxy.error_forms.caller import caller_of_refused
-from sidecar.proxy.error_forms.failure import describe
-from sidecar.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
-from sidecar.proxy.local_reply import encode_response
-from tests.proxy.streams import STREAM_HEAD, streaming
-from tests.proxy.test_local_reply import NOW, SEEN, split
-from tests.proxy.world import request, running
+from sidecar.gate.proxy.error_forms.caller import caller_of_refused
+from sidecar.gate.proxy.error_forms.failure import describe
+from sidecar.gate.proxy.error_forms.forms import UNKNOWN_CALLER, Caller
+from sidecar.gate.proxy.local_reply import encode_response
+from tests.gate.proxy.streams import STREAM_HEAD, streaming
+from tests.gate.proxy.test_local_reply import NOW, SEEN, split
+from tests.gate.proxy.world import request, running
 
 LINES_HEAD = b"HTTP/1.1 200 OK\r\nContent-Type: application/x-ndjson\r\n\r\n"
 CALL = json.dumps({"params": {"id": 1, "text": "a" * 900}, "jsonrpc": "2.0", "id": 7}).encode()

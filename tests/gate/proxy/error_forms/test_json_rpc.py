@@ -5,7 +5,7 @@ from itertools import permutations
 
 import pytest
 
-from sidecar.proxy.error_forms.json_rpc import EDGE_BYTES, read_envelope
+from sidecar.gate.proxy.error_forms.json_rpc import EDGE_BYTES, read_envelope
 
 PARAMS = {"id": "inner", "text": ',"id":9}' * 100, "more": {"a": 1, "id": 8}}
 

@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1.body_decoder import (
+from sidecar.gate.proxy.http1.body_decoder import (
     NOTHING,
     BodyLimits,
     ChunkedDecoder,

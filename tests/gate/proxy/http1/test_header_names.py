@@ -3,8 +3,8 @@
 import pytest
 
 from sidecar.core.reason import ProtocolError
-from sidecar.proxy.http1 import header_names
-from sidecar.proxy.http1.header_names import NAMES_MAX, Names, options
+from sidecar.gate.proxy.http1 import header_names
+from sidecar.gate.proxy.http1.header_names import NAMES_MAX, Names, options
 
 
 @pytest.mark.parametrize(

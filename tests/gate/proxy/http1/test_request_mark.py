@@ -2,10 +2,10 @@
 
 import pytest
 
-from sidecar.config.traffic import Limits
-from sidecar.proxy.http1 import request_mark
-from sidecar.proxy.http1.request_parser import RequestParser
-from tests.proxy.world import running
+from sidecar.gate.proxy.http1 import request_mark
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.runtime.config.traffic import Limits
+from tests.gate.proxy.world import running
 
 HEAD = b"%b / HTTP/1.1\r\nhost: a\r\nX-Epochgate-Test: %b\r\n\r\n"
 

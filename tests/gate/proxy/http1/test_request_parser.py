@@ -4,9 +4,9 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser, find_head
+from sidecar.runtime.config.sections import Limits
 
 LIMITS = Limits()
 SHELL = RequestParser(LIMITS)

@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError, Reason
-from sidecar.proxy.http1.response_parser import ResponseHead, ResponseParser
+from sidecar.gate.proxy.http1.response_parser import ResponseHead, ResponseParser
+from sidecar.runtime.config.sections import Limits
 
 SHELL = ResponseParser(Limits())
 PIECES = [

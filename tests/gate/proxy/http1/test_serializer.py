@@ -4,9 +4,9 @@ import pytest
 
 from sidecar.core.request.head import RequestHead
 from sidecar.core.rules.routes import UpstreamAddress
-from sidecar.proxy.http1 import serializer
-from sidecar.proxy.http1.request_parser import ParsedRequest
-from sidecar.proxy.http1.response_parser import ResponseHead
+from sidecar.gate.proxy.http1 import serializer
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
+from sidecar.gate.proxy.http1.response_parser import ResponseHead
 
 SERVICE = UpstreamAddress("local", "127.0.0.1", 80)
 HEAD = RequestHead(b"POST", b"/x?y", b"/x", ((b"host", b"a"), (b"b", b"c")))

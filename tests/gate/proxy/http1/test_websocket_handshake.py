@@ -2,11 +2,11 @@
 
 import pytest
 
-from sidecar.config.sections import Limits
 from sidecar.core.reason import ProtocolError
-from sidecar.proxy.http1.request_parser import RequestParser
-from sidecar.proxy.http1.response_parser import ResponseParser
-from tests.proxy.websocket.tunnels import ACCEPT, KEY, LINES, SWITCHED, handshake
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.runtime.config.sections import Limits
+from tests.gate.proxy.websocket.tunnels import ACCEPT, KEY, LINES, SWITCHED, handshake
 
 
 def parse(lines):

@@ -9,8 +9,8 @@ from sidecar.core.decision.gate import Denial, Exempt
 from sidecar.core.decision.snapshot import CLOSED
 from sidecar.core.reason import Reason
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from tests.proxy.kept import open_upstream, served_client, upstream_socket
-from tests.proxy.world import OK, Received, request, running
+from tests.gate.proxy.kept import open_upstream, served_client, upstream_socket
+from tests.gate.proxy.world import OK, Received, request, running
 
 
 async def test_nothing_is_sent_without_a_permit_or_an_exemption() -> None:

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.proxy.upstream import failures
-from tests.proxy.world import Received, Response, World, made_routes, request, running
+from sidecar.gate.proxy.upstream import failures
+from tests.gate.proxy.world import Received, Response, World, made_routes, request, running
 
 OK = b"HTTP/1.1 200 OK\r\n"
 CHUNKED = b"Transfer-Encoding: chunked\r\n"

@@ -1,7 +1,7 @@
 """Idle times of upstream connections."""
 
 from sidecar.core.instant import NS_PER_MS, BootNs, Now, WallMs
-from sidecar.proxy.upstream.keep_alive import FIRST_NS, FORGET_NS, KeepAlive
+from sidecar.gate.proxy.upstream.keep_alive import FIRST_NS, FORGET_NS, KeepAlive
 
 SECOND = 1000 * NS_PER_MS
 

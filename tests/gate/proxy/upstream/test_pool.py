@@ -3,9 +3,9 @@
 import asyncio
 
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.proxy.upstream.connection import UpstreamConnection  # noqa: TC001
-from tests.proxy.kept import open_upstream, served_client
-from tests.proxy.world import request, running
+from sidecar.gate.proxy.upstream.connection import UpstreamConnection  # noqa: TC001
+from tests.gate.proxy.kept import open_upstream, served_client
+from tests.gate.proxy.world import request, running
 
 
 async def test_a_warm_connection_is_used_once_and_replaced() -> None:

@@ -13,7 +13,7 @@ from websockets.exceptions import ConnectionClosedError, InvalidStatus
 from sidecar.core.decision.partial_halts import PartialHalts
 from sidecar.core.reason import Reason
 from sidecar.core.request.source_body import ModelBody
-from tests.proxy.websocket.tunnels import (
+from tests.gate.proxy.websocket.tunnels import (
     ACCEPT,
     CLOSE,
     LINES,
@@ -27,7 +27,7 @@ from tests.proxy.websocket.tunnels import (
     rule,
     sign,
 )
-from tests.proxy.world import DRAIN_MS, EPOCH, HOUR_MS, OK, made_routes, request, running
+from tests.gate.proxy.world import DRAIN_MS, EPOCH, HOUR_MS, OK, made_routes, request, running
 
 UP, DOWN = frame(b"question", masked=True), frame(b"answer")
 LARGE = 1024 * 1024

@@ -4,8 +4,8 @@ import pytest
 
 from sidecar.core.decision.explanation import Explanation
 from sidecar.core.reason import Reason
-from sidecar.proxy.websocket.frames import FrameTracker, close_frame
-from tests.proxy.websocket.tunnels import CLOSE, frame
+from sidecar.gate.proxy.websocket.frames import FrameTracker, close_frame
+from tests.gate.proxy.websocket.tunnels import CLOSE, frame
 
 
 @pytest.mark.parametrize("masked", [False, True])

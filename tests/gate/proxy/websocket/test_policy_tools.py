@@ -4,10 +4,10 @@ import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.policy.commands import policy
-from sidecar.explain.policy import effect
+from sidecar.policy.diff import effect
 from tests.cli.policy.made import policy_file, table_file
-from tests.explain.replay.test_candidate import candidate, said
-from tests.proxy.websocket.tunnels import rule
+from tests.gate.proxy.websocket.tunnels import rule
+from tests.policy.replay.test_candidate import candidate, said
 
 WIDE = "{name: wide, action: permit, paths: [/v1/**]}"
 SOCKETS = "{name: ws, action: permit, paths: [/v1/*], headers: [{name: upgrade, value: websocket}]}"

@@ -1,12 +1,12 @@
 """The answer to a handshake, without sockets."""
 
-from sidecar.config.sections import Limits
-from sidecar.proxy.http1.body_decoder import BodyLimits
-from sidecar.proxy.http1.request_parser import RequestParser
-from sidecar.proxy.http1.response_parser import ResponseParser
-from sidecar.proxy.websocket.frames import FrameTracker
-from sidecar.proxy.websocket.response import HandshakeResponse
-from tests.proxy.websocket.tunnels import SWITCHED, frame, handshake
+from sidecar.gate.proxy.http1.body_decoder import BodyLimits
+from sidecar.gate.proxy.http1.request_parser import RequestParser
+from sidecar.gate.proxy.http1.response_parser import ResponseParser
+from sidecar.gate.proxy.websocket.frames import FrameTracker
+from sidecar.gate.proxy.websocket.response import HandshakeResponse
+from sidecar.runtime.config.sections import Limits
+from tests.gate.proxy.websocket.tunnels import SWITCHED, frame, handshake
 
 
 def test_what_follows_a_101_is_frames_whatever_its_framing_headers_say():

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 
 from sidecar.core import canonical
 from sidecar.core.rules import policy
-from tests.proxy.world import DRAIN_MS, WAIT_S, Client, Received, World, request
+from tests.gate.proxy.world import DRAIN_MS, WAIT_S, Client, Received, World, request
 
 # The key and its digest are the example of RFC 6455 section 1.3.
 KEY = "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"

@@ -4,9 +4,9 @@ import textwrap
 
 import pytest
 
-from sidecar.config.credential_files import TlsFiles
-from tests.saved_forms import TEXT
-from tests.tls import Authority
+from sidecar.runtime.config.credential_files import TlsFiles
+from tests.support.saved_forms import TEXT
+from tests.support.tls import Authority
 
 FORMS = {
     **TEXT,

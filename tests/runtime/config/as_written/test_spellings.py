@@ -6,14 +6,14 @@ import yaml
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sidecar.cli.manifests import loader
-from sidecar.cli.manifests.schema import schema as manifest_schema
 from sidecar.cli.options.common_options import DURATION, Word
-from sidecar.config import fingerprint, units
-from sidecar.config.as_written import spellings
-from sidecar.config.json_schema import schema
-from sidecar.config.read import read_sidecar
-from tests.config.builders import SIDECAR, write
+from sidecar.policy.manifests import loader
+from sidecar.policy.manifests.schema import schema as manifest_schema
+from sidecar.runtime.config import fingerprint, units
+from sidecar.runtime.config.as_written import spellings
+from sidecar.runtime.config.json_schema import schema
+from sidecar.runtime.config.read import read_sidecar
+from tests.runtime.config.builders import SIDECAR, write
 
 CONFIG = (
     SIDECAR

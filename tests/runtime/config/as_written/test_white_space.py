@@ -5,9 +5,9 @@ import json
 import pytest
 import yaml
 
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_sidecar
-from tests.config.builders import SIDECAR, write
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_sidecar
+from tests.runtime.config.builders import SIDECAR, write
 
 SAME = {
     "at line ends": SIDECAR.replace("\n", "\t\n"),

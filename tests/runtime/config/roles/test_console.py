@@ -8,12 +8,12 @@ import yaml
 from click.testing import CliRunner
 
 from sidecar.cli.main import epochgate
-from sidecar.config.json_schema import schema
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_console
-from sidecar.config.roles.console import CONSOLE
-from tests import builders as objects
-from tests.config import builders
+from sidecar.runtime.config.json_schema import schema
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_console
+from sidecar.runtime.config.roles.console import CONSOLE
+from tests.runtime.config import builders
+from tests.support import builders as objects
 
 EVERYWHERE = "listen: {public: '0.0.0.0:17020'}"
 TLS = "tls: {certFile: cert.pem, keyFile: key.pem}"

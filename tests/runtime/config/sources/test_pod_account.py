@@ -2,12 +2,12 @@
 
 import pytest
 
-from sidecar.config import fingerprint
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_sidecar
-from sidecar.config.sources.pod_account import VARIABLE
 from sidecar.core.objects import trust
-from tests import builders
+from sidecar.runtime.config import fingerprint
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_sidecar
+from sidecar.runtime.config.sources.pod_account import VARIABLE
+from tests.support import builders
 
 CONFIG = """\
 apiVersion: epochgate.io/v1alpha1

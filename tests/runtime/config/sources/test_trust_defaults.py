@@ -2,14 +2,14 @@
 
 import pytest
 
-from sidecar.config import fingerprint
-from sidecar.config.check import against_trust
-from sidecar.config.problem import ConfigError
-from sidecar.config.read import read_authority, read_sidecar
 from sidecar.core.objects.trust_body import Limits, Quorum
-from tests import builders
-from tests.config.builders import AUTHORITY, SIDECAR, write
-from tests.saved_forms import each_json_form
+from sidecar.runtime.config import fingerprint
+from sidecar.runtime.config.check import against_trust
+from sidecar.runtime.config.problem import ConfigError
+from sidecar.runtime.config.read import read_authority, read_sidecar
+from tests.runtime.config.builders import AUTHORITY, SIDECAR, write
+from tests.support import builders
+from tests.support.saved_forms import each_json_form
 
 SHORT_SIDECAR = SIDECAR.partition("    quorum:")[0]
 SHORT_AUTHORITY = AUTHORITY.partition("  beat: {")[0].replace("/etc/epochgate/", "")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sidecar.config.read import read_sidecar
-from tests.config.builders import SIDECAR, write
+from sidecar.runtime.config.read import read_sidecar
+from tests.runtime.config.builders import SIDECAR, write
 
 
 @pytest.mark.parametrize(

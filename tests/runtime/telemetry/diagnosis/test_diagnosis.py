@@ -4,10 +4,10 @@ from typing import Any
 
 from sidecar.core.follower.events import RoundEnded
 from sidecar.core.lease.quorum import PeerId
-from sidecar.telemetry.diagnosis import diagnosis_metrics, problems
-from sidecar.telemetry.diagnosis.diagnosis import Diagnosis
+from sidecar.runtime.telemetry.diagnosis import diagnosis_metrics, problems
+from sidecar.runtime.telemetry.diagnosis.diagnosis import Diagnosis
 from tests.core.lease.test_authority_watch import ONE, TWO, Reads
-from tests.telemetry.test_observer import World
+from tests.runtime.telemetry.test_observer import World
 
 
 class Rounds(Reads):

@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from tests.clients.servers.calls import Call, check_denied, check_permitted, response_to
+from tests.system.clients.servers.calls import Call, check_denied, check_permitted, response_to
 
 
 @dataclass(frozen=True, kw_only=True)

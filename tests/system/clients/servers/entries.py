@@ -1,14 +1,14 @@
 """The servers and proxies that `make clients` runs."""
 
-from tests.clients.entry import Entry
-from tests.clients.servers import (
+from tests.system.clients.entry import Entry
+from tests.system.clients.servers import (
     installations,
     language_servers,
     model_servers,
     proxies,
     web_servers,
 )
-from tests.clients.servers.installations import GGUF, LLAMA_CPP
+from tests.system.clients.servers.installations import GGUF, LLAMA_CPP
 
 
 def _server(name, run, *environments, is_large=False):

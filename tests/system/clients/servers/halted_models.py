@@ -3,9 +3,9 @@
 import json
 from dataclasses import replace
 
-from tests.clients.servers.calls import Call, check_permitted
-from tests.clients.servers.detours import Detours, Scope, check_scope
-from tests.clients.servers.up_gate import UpGate
+from tests.system.clients.servers.calls import Call, check_permitted
+from tests.system.clients.servers.detours import Detours, Scope, check_scope
+from tests.system.clients.servers.up_gate import UpGate
 
 MESSAGES = [{"role": "user", "content": "Hello"}]
 CHAT = "POST /v1/chat/completions"

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 from mcp_types.version import HANDSHAKE_PROTOCOL_VERSIONS, MODERN_PROTOCOL_VERSIONS
 
-from tests.clients.environments import output_of
-from tests.clients.servers.calls import Call, response_to
-from tests.clients.servers.detours import Detours, Scope, check_scope
-from tests.clients.servers.server import PROGRAMS, Server
-from tests.clients.servers.up_gate import UpGate
+from tests.system.clients.environments import output_of
+from tests.system.clients.servers.calls import Call, response_to
+from tests.system.clients.servers.detours import Detours, Scope, check_scope
+from tests.system.clients.servers.server import PROGRAMS, Server
+from tests.system.clients.servers.up_gate import UpGate
 
 PROGRAM = PROGRAMS / "mounted_mcp_server.py"
 POST = "POST /mcp/"

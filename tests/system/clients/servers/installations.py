@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from tests.clients.environments import Conda, Python, output_of
+from tests.system.clients.environments import Conda, Python, output_of
 
 # Writes the model for llama.cpp and Ollama, and has their client.
 GGUF = Python("gguf", ("gguf==0.19.0", "openai==3.76.1"))

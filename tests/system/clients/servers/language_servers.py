@@ -7,10 +7,10 @@ import subprocess
 import sys
 from dataclasses import replace
 
-from tests.clients.environments import output_of, python_version
-from tests.clients.servers import halted_models
-from tests.clients.servers.calls import RESPONSE_S, Call, Calls, check_preflight
-from tests.clients.servers.server import (
+from tests.system.clients.environments import output_of, python_version
+from tests.system.clients.servers import halted_models
+from tests.system.clients.servers.calls import RESPONSE_S, Call, Calls, check_preflight
+from tests.system.clients.servers.server import (
     PROGRAMS,
     ScriptedServer,
     Server,

@@ -1,8 +1,8 @@
 """Servers for any kind of model: MLServer, KServe and BentoML."""
 
-from tests.clients.environments import python_version
-from tests.clients.servers.calls import Call, Calls
-from tests.clients.servers.server import (
+from tests.system.clients.environments import python_version
+from tests.system.clients.servers.calls import Call, Calls
+from tests.system.clients.servers.server import (
     PROGRAMS,
     ScriptedServer,
     Server,

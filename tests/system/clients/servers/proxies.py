@@ -7,11 +7,11 @@ from websockets.exceptions import ConnectionClosedError, InvalidStatus
 from websockets.frames import CloseCode
 from websockets.sync.client import connect
 
-from tests.clients.entry import Row
-from tests.clients.environments import output_of, program
-from tests.clients.servers.calls import HALTED, RESPONSE_S, check_steps
-from tests.clients.servers.server import PROGRAMS, Server
-from tests.clients.servers.web_servers import WEB_CALLS, uvicorn_server
+from tests.system.clients.entry import Row
+from tests.system.clients.environments import output_of, program
+from tests.system.clients.servers.calls import HALTED, RESPONSE_S, check_steps
+from tests.system.clients.servers.server import PROGRAMS, Server
+from tests.system.clients.servers.web_servers import WEB_CALLS, uvicorn_server
 
 POLICY = "openai"
 MESSAGES = ("open", bytes(range(256)) * 1000)  # the second is larger than the buffers of a proxy

@@ -7,13 +7,13 @@ import time
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from sidecar.cli.local_fleet.processes import HOST, Process, free_ports
 from sidecar.cli.up.recognition import recognise
-from sidecar.config.traffic import Address
-from tests.clients.entry import Row
-from tests.clients.environments import NO_TELEMETRY, output_of
-from tests.clients.servers.calls import Call, check_steps, response_to
-from tests.paths import ROOT
+from sidecar.deployment.local_fleet.processes import HOST, Process, free_ports
+from sidecar.runtime.config.traffic import Address
+from tests.support.paths import ROOT
+from tests.system.clients.entry import Row
+from tests.system.clients.environments import NO_TELEMETRY, output_of
+from tests.system.clients.servers.calls import Call, check_steps, response_to
 
 PROGRAMS = Path(__file__).parent / "programs"
 START_S = 300  # importing PyTorch takes minutes on a busy machine

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.clients.servers import web_servers
+from tests.system.clients.servers import web_servers
 
 
 @pytest.mark.parametrize("run", [web_servers.uvicorn, web_servers.gunicorn, web_servers.mcp])

@@ -9,9 +9,9 @@ import tempfile
 from contextlib import contextmanager
 from pathlib import Path
 
-from sidecar.cli.local_fleet import processes
-from sidecar.cli.local_fleet.processes import HOST, Process, free_ports
-from tests.clients.servers.calls import RESPONSE_S, Call, response_to
+from sidecar.deployment.local_fleet import processes
+from sidecar.deployment.local_fleet.processes import HOST, Process, free_ports
+from tests.system.clients.servers.calls import RESPONSE_S, Call, response_to
 
 
 class UpGate(Process):

@@ -4,9 +4,9 @@ import sys
 from dataclasses import replace
 from importlib.metadata import version
 
-from tests.clients.servers import halted_tools
-from tests.clients.servers.calls import Call, Calls
-from tests.clients.servers.server import PROGRAMS, ScriptedServer, Server, check_server
+from tests.system.clients.servers import halted_tools
+from tests.system.clients.servers.calls import Call, Calls
+from tests.system.clients.servers.server import PROGRAMS, ScriptedServer, Server, check_server
 
 CHAT = "POST /v1/chat/completions"
 WEB_CALLS = Calls(

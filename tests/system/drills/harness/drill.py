@@ -9,14 +9,14 @@ import sys
 import time
 from pathlib import Path
 
-from sidecar.cli.local_fleet.fleet import COMMAND_S
+from sidecar.deployment.local_fleet.fleet import COMMAND_S
 from sidecar.explain import catalog
-from tests import mounted
-from tests.drills.harness import load, verdict
-from tests.drills.harness.fleet import Finished, Fleet
-from tests.drills.harness.members import WAIT_S, until
-from tests.paths import ROOT
-from tests.upgrade import releases
+from tests.campaigns.upgrade import releases
+from tests.support import mounted
+from tests.support.paths import ROOT
+from tests.system.drills.harness import load, verdict
+from tests.system.drills.harness.fleet import Finished, Fleet
+from tests.system.drills.harness.members import WAIT_S, until
 
 LEASE_S = 4.5  # the default `ttl` and `skew`
 # The gates must stay closed during these commands, and the time limit does not start with them.
@@ -256,7 +256,7 @@ class Drill(Fleet):
         return releases.released(releases.FIRST, self.folder / "releases")
 
     def small_disk(self, place, size="4m"):
-        """Mount a small file system on a new or empty folder; `tests.mounted.fill` fills it."""
+        """Mount a small file system on a new or empty folder; `tests.support.mounted.fill` fills it."""
         if place.exists():
             place.rmdir()
         self.cleanup.enter_context(mounted.small_disk(place, size)).chmod(0o700)

@@ -14,12 +14,12 @@ from contextlib import ExitStack
 from typing import NamedTuple
 
 from sidecar.cli.context import folder as context
-from sidecar.cli.local_fleet import configuration
-from sidecar.cli.local_fleet.fleet import COMMAND_S, MODELS, POLICY
-from sidecar.cli.local_fleet.processes import HOST, Process
-from sidecar.cli.scaffold import accounts, specs
-from tests.drills.harness.members import Member, Peer, Starter
-from tests.walkthroughs.terminal import free_port_range
+from sidecar.deployment.local_fleet import configuration
+from sidecar.deployment.local_fleet.fleet import COMMAND_S, MODELS, POLICY
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from sidecar.deployment.scaffold import accounts, specs
+from tests.campaigns.walkthroughs.terminal import free_port_range
+from tests.system.drills.harness.members import Member, Peer, Starter
 
 DOMAIN = "prod"
 PORTS = 25  # for one fleet
@@ -68,7 +68,7 @@ class Fleet:
         self.upstream_address = self.free_address()
         self._received = folder / "upstream-seen.txt"
         options = ["--port", self.upstream_address.rpartition(":")[2], "--seen", self._received]
-        command = [sys.executable, "-m", "sidecar.cli.local_fleet.upstream", *options]
+        command = [sys.executable, "-m", "sidecar.deployment.local_fleet.upstream", *options]
         self.upstream = Process("upstream", command, folder / "upstream.log")
 
     @property

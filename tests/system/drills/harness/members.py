@@ -10,12 +10,12 @@ import sys
 import time
 from contextlib import contextmanager
 
-from sidecar.cli.local_fleet import configuration, processes
-from sidecar.cli.local_fleet import peer as local_peer
-from sidecar.cli.local_fleet.processes import HOST, Process
-from tests.upgrade.releases import CURRENT
+from sidecar.deployment.local_fleet import configuration, processes
+from sidecar.deployment.local_fleet import peer as local_peer
+from sidecar.deployment.local_fleet.processes import HOST, Process
+from tests.campaigns.upgrade.releases import CURRENT
 
-SHIFTED_CLOCK = "tests.drills.harness.shifted_clock"
+SHIFTED_CLOCK = "tests.system.drills.harness.shifted_clock"
 WAIT_S = 30
 
 
@@ -103,7 +103,7 @@ class Member(Controls, Process):
     Attributes:
         file: The configuration file.
         spec: The `spec` of the configuration.
-        release: A `tests.upgrade.releases.Release` to run from the next start on, or None.
+        release: A `tests.campaigns.upgrade.releases.Release` to run from the next start on, or None.
     """
 
     def __init__(self, role, name, file, spec, starter):

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 
 from sidecar.cli.main import COMMANDS
-from tests import long_run
-from tests.drills.harness.drill import Drill
-from tests.drills.harness.members import SHIFTED_CLOCK
-from tests.drills.harness.scripts import Script, must_follow_runbook
-from tests.drills.harness.verdict import AFTER_COMMAND_S, Figures
-from tests.integration.forks import SIDECAR, Forks
+from tests.support import long_run
+from tests.system.drills.harness.drill import Drill
+from tests.system.drills.harness.members import SHIFTED_CLOCK
+from tests.system.drills.harness.scripts import Script, must_follow_runbook
+from tests.system.drills.harness.verdict import AFTER_COMMAND_S, Figures
+from tests.system.integration.forks import SIDECAR, Forks
 
 HEAD = ("incident", "requests", "closed", "denied", "after the command", "limit", "result")
 
@@ -55,7 +55,7 @@ class Result:
 def start_forks():
     """Start the server of forks, with all commands imported."""
     commands = [place.partition(":")[0] for place, _ in COMMANDS.values()]
-    return Forks([SHIFTED_CLOCK, *SIDECAR, "sidecar.processes.authority", *commands])
+    return Forks([SHIFTED_CLOCK, *SIDECAR, "sidecar.authority.run", *commands])
 
 
 def run_one(script, base, forks):

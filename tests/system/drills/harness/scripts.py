@@ -5,7 +5,7 @@ from collections.abc import Callable
 from importlib import import_module
 from typing import NamedTuple
 
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 
 class Script(NamedTuple):

@@ -1,6 +1,6 @@
 """Shift the wall clock of an `epochgate` process by the milliseconds in the file DRILL_CLOCK.
 
-    DRILL_CLOCK=FILE python -m tests.drills.harness.shifted_clock run sidecar --config FILE
+    DRILL_CLOCK=FILE python -m tests.system.drills.harness.shifted_clock run sidecar --config FILE
 
 Importing this module replaces the clock, so only the server of forks imports it. The file holds one
 signed 64-bit integer, which a drill can change while the process runs.
@@ -12,9 +12,9 @@ import os
 import time
 from pathlib import Path
 
-from sidecar import clock
 from sidecar.__main__ import main
 from sidecar.core.instant import NS_PER_MS
+from sidecar.runtime.host import clock
 
 
 @functools.cache

@@ -7,7 +7,7 @@ import math
 from collections import Counter
 from dataclasses import dataclass, field
 
-from tests.drills.harness.load import PERIOD_S
+from tests.system.drills.harness.load import PERIOD_S
 
 AFTER_COMMAND_S = 5
 

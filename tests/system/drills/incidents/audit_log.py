@@ -4,10 +4,10 @@ import json
 import re
 import shutil
 
-from tests import mounted
-from tests.drills.harness import load
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from tests.support import mounted
+from tests.system.drills.harness import load
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 SMALL = {"segmentSize": "64KiB"}
 

@@ -5,13 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 import msgspec
 
-from sidecar import signer
 from sidecar.core import canonical
 from sidecar.core.objects import beat, short_beat
 from sidecar.core.peers import redis_keys
-from tests.drills.harness.fleet import DOMAIN
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from sidecar.runtime.host import signer
+from tests.system.drills.harness.fleet import DOMAIN
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 
 def conditions(authority):

@@ -1,6 +1,6 @@
 """Drills in which a signed object expires."""
 
-from tests.drills.harness.scripts import drill
+from tests.system.drills.harness.scripts import drill
 
 
 @drill("expired-epoch")

@@ -2,11 +2,11 @@
 
 import re
 
-from sidecar import signer
-from sidecar.processes.parts.audit_log import INSTANCE_KEY
-from tests import mounted
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from sidecar.gate.recording.audit_log import INSTANCE_KEY
+from sidecar.runtime.host import signer
+from tests.support import mounted
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 DENY_ALL = """\
 apiVersion: epochgate.io/v1alpha1

@@ -3,7 +3,7 @@
 import json
 import re
 
-from tests.drills.harness.scripts import drill
+from tests.system.drills.harness.scripts import drill
 
 
 def rotate_beat_keys(fleet, *options):

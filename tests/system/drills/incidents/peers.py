@@ -3,12 +3,12 @@
 import json
 import time
 
-from sidecar.cli.local_fleet.fleet import POLICY
 from sidecar.core.objects import beat
-from tests.drills.harness.drill import LEASE_S
-from tests.drills.harness.fleet import DOMAIN
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from sidecar.deployment.local_fleet.fleet import POLICY
+from tests.system.drills.harness.drill import LEASE_S
+from tests.system.drills.harness.fleet import DOMAIN
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 HEAD = "eg:{prod}:head"
 FIRST_EPOCH = ("epoch", "issue", "--policy", "policy.yaml", "--routes", "routes.yaml")

@@ -3,9 +3,9 @@
 import json
 import shutil
 
-from sidecar.cli.local_fleet import configuration
-from tests.drills.harness.members import Member, until
-from tests.drills.harness.scripts import drill
+from sidecar.deployment.local_fleet import configuration
+from tests.system.drills.harness.members import Member, until
+from tests.system.drills.harness.scripts import drill
 
 
 def verified(fleet, *options):

@@ -1,8 +1,8 @@
 """Drills in which a process ends, or does not serve after its restart."""
 
-from tests.drills.harness.drill import LEASE_S
-from tests.drills.harness.members import until
-from tests.drills.harness.scripts import drill
+from tests.system.drills.harness.drill import LEASE_S
+from tests.system.drills.harness.members import until
+from tests.system.drills.harness.scripts import drill
 
 
 @drill("only-authority-down")

@@ -1,6 +1,6 @@
 """Drills with a sidecar of the first release."""
 
-from tests.drills.harness.scripts import drill
+from tests.system.drills.harness.scripts import drill
 
 
 @drill("sidecar-too-old")

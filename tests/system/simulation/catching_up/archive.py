@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from sidecar.core.objects import epoch
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.peers import redis_keys
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.truth import Truth
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.truth import Truth
 
 
 class Archive:

@@ -15,8 +15,8 @@ from sidecar.core.decision.snapshot import HoldKind
 from sidecar.core.objects.halt import OrderSet
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
-from tests.simulation.look import Look, violated
-from tests.simulation.truth import WHOLE, Truth
+from tests.system.simulation.look import Look, violated
+from tests.system.simulation.truth import WHOLE, Truth
 
 REFUSALS_MAX = 1  # an epoch may reach a peer just after the sidecar has asked for it
 

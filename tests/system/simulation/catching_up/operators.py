@@ -13,14 +13,14 @@ from functools import partial
 
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.objects.trust import Trust
-from tests.simulation.actors import SimulatedSidecar
-from tests.simulation.authority import SimulatedAuthority
-from tests.simulation.office import Office
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.region import Region
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from tests.system.simulation.actors import SimulatedSidecar
+from tests.system.simulation.authority import SimulatedAuthority
+from tests.system.simulation.office import Office
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.region import Region
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 REFILL_BEATS = 5  # that operators wait between the restarts of two peers
 

@@ -8,7 +8,7 @@ from sidecar.core.issuer.next_trust import TrustSearch
 from sidecar.core.issuer.state import IssuerState
 from sidecar.core.objects import compaction
 from sidecar.core.peers import high_water_marks
-from tests.simulation.planted import Planted
+from tests.system.simulation.planted import Planted
 
 UNTIDY = {"untidy": True, "absence_rate": 0.1, "faults_ms": 4000, "calm_ms": 3000}
 NEWER_FILES = {**UNTIDY, "newer_file_rate": 1.0, "rotate_every_ms": 1200}

@@ -11,9 +11,9 @@ from sidecar.core.instant import WallMs
 from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.pods import commands
-from tests.simulation.pods.acl import WRITER
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.pods import commands
+from tests.system.simulation.pods.acl import WRITER
 
 
 class DirectConnection:

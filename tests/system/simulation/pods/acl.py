@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from functools import cache, lru_cache
 
-from tests.builders import DOMAIN
-from tests.paths import ROOT
+from tests.support.builders import DOMAIN
+from tests.support.paths import ROOT
 
 SHARED, WRITER = "reader", "writer"
 # The accounts of version 0.1.0, which a fleet keeps until somebody loads the new file.

@@ -12,9 +12,9 @@ from sidecar.core.follower.events import ReadPeer, WriteCommand
 from sidecar.core.peers import pod_keys
 from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, Refusal, TooLong
-from tests.builders import DOMAIN
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.pods.acl import WITH_MANY_KEYS, WITHOUT_KEYS, WRITING
+from tests.support.builders import DOMAIN
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.pods.acl import WITH_MANY_KEYS, WITHOUT_KEYS, WRITING
 
 POD = pod_keys.prefix(DOMAIN)
 DENIED = Refusal(PeerFault.DENIED, "NOPERM")

@@ -28,17 +28,17 @@ from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import pod_keys, redis_keys
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.core.peers.replies import Refusal
-from sidecar.signer import FileSigner, sign
-from tests import builders
-from tests.builders import DOMAIN
-from tests.simulation.look import violated
-from tests.simulation.office import HOSTILE_NUMBER, wall_of
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.pods import acl, commands
-from tests.simulation.pods.rollout import OTHER_SERVICE, SERVICE
-from tests.simulation.scenario import HOSTILE, Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from sidecar.runtime.host.signer import FileSigner, sign
+from tests.support import builders
+from tests.support.builders import DOMAIN
+from tests.system.simulation.look import violated
+from tests.system.simulation.office import HOSTILE_NUMBER, wall_of
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.pods import acl, commands
+from tests.system.simulation.pods.rollout import OTHER_SERVICE, SERVICE
+from tests.system.simulation.scenario import HOSTILE, Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 if TYPE_CHECKING:
     from sidecar.core.follower.events import WriteCommand

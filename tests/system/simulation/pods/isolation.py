@@ -31,14 +31,14 @@ from sidecar.core.issuer.reading.pod_reads import POSTPONED_READS
 from sidecar.core.lease.lease import PPM
 from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import NO_HALTS, Order
-from tests.simulation.actors import SimulatedSidecar
-from tests.simulation.authority import SimulatedAuthority
-from tests.simulation.look import violated
-from tests.simulation.pods.hostile import HostilePod
-from tests.simulation.promise import Promise
-from tests.simulation.scenario import Scenario
-from tests.simulation.truth import Truth
-from tests.simulation.world import World
+from tests.system.simulation.actors import SimulatedSidecar
+from tests.system.simulation.authority import SimulatedAuthority
+from tests.system.simulation.look import violated
+from tests.system.simulation.pods.hostile import HostilePod
+from tests.system.simulation.promise import Promise
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.truth import Truth
+from tests.system.simulation.world import World
 
 BEATS = 3
 REPORT_MS = 30_000  # from one report to the next, at most, by design

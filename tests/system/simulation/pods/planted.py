@@ -8,7 +8,7 @@ from sidecar.core.issuer.instances.member import Life
 from sidecar.core.issuer.instances.places import Places
 from sidecar.core.issuer.reading.pod_reads import PodReads
 from sidecar.core.objects import fleet_leaves
-from tests.simulation.planted import Planted
+from tests.system.simulation.planted import Planted
 
 OWN_KEYS = {"accounts": "service", "freshness": "nonce", "faults_ms": 3000}
 CROWD = {

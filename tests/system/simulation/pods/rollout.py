@@ -18,12 +18,12 @@ permissions of that version on each peer, so it can't read those keys.
 from collections.abc import Sequence
 
 from sidecar.core.lease.quorum import PeerId
-from tests.simulation.machine import Machine
-from tests.simulation.network import Network
-from tests.simulation.peers import SimulatedPeer
-from tests.simulation.pods import acl
-from tests.simulation.scenario import Scenario
-from tests.simulation.world import World
+from tests.system.simulation.machine import Machine
+from tests.system.simulation.network import Network
+from tests.system.simulation.peers import SimulatedPeer
+from tests.system.simulation.pods import acl
+from tests.system.simulation.scenario import Scenario
+from tests.system.simulation.world import World
 
 SERVICE, OTHER_SERVICE = "model", "other"
 OWN = acl.service_user(SERVICE)

@@ -11,8 +11,8 @@ from collections.abc import Sequence
 
 from sidecar.core.follower.events import WriteCommand
 from sidecar.core.peers.high_water_marks import Marks
-from tests.simulation.look import Look, violated
-from tests.simulation.rounds import short_beats
+from tests.system.simulation.look import Look, violated
+from tests.system.simulation.rounds import short_beats
 
 
 def b1_stored_beats_were_signed(look: Look, stored: Marks) -> None:

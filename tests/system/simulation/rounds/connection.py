@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from sidecar.core.follower.events import Command, PeerFailed, PeerReplied, ReadPeer
 from sidecar.core.lease.quorum import PeerId
-from tests.simulation.rounds.short_beats import BEAT, SHORT
+from tests.system.simulation.rounds.short_beats import BEAT, SHORT
 
 Result = PeerReplied | PeerFailed
 

@@ -9,7 +9,7 @@ from sidecar.core.follower.reports import Reporter
 from sidecar.core.issuer.instances.member import Member
 from sidecar.core.issuer.reading.fleet_reader import FleetReader
 from sidecar.core.objects import short_beat
-from tests.simulation.planted import Planted
+from tests.system.simulation.planted import Planted
 
 # Rounds follow the beats, with three order checks in between.
 STEADY = {

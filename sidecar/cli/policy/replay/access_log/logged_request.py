@@ -10,10 +10,10 @@ from sidecar.cli.policy.replay.denials import Finding, Result
 from sidecar.core.decision.gate import Exempt
 from sidecar.core.instant import NS_PER_MS
 from sidecar.core.reason import ProtocolError
-from sidecar.explain.replay.candidate import CACHE_MAX, Candidate, denial_reason
-from sidecar.explain.replay.fixture import Fixture
-from sidecar.explain.replay.partial_request import PartialRequest, UnrecordedError
-from sidecar.explain.replay.written_request import HANDSHAKE
+from sidecar.policy.replay.candidate import CACHE_MAX, Candidate, denial_reason
+from sidecar.policy.replay.fixture import Fixture
+from sidecar.policy.replay.partial_request import PartialRequest, UnrecordedError
+from sidecar.policy.replay.written_request import HANDSHAKE
 
 _FIXTURE = Fixture()
 _ASSUMED = {

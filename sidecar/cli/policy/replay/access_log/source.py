@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from sidecar import file_kind
 from sidecar.cli.options.log_files import STANDARD_INPUT, open_text
-from sidecar.cli.output.console import BAD_DATA, CliError
 from sidecar.cli.policy.replay.access_log import json_lines
 from sidecar.cli.policy.replay.access_log.logged_request import Findings
 from sidecar.cli.policy.replay.denials import Denials
 from sidecar.cli.policy.replay.progress import Progress
+from sidecar.runtime.host import file_kind
+from sidecar.terminal import BAD_DATA, CliError
 
 LINE_MAX = 256 * 1024  # characters
 LINES_BEFORE_REQUEST_MAX = 50_000  # a server writes some hundred other lines when it starts

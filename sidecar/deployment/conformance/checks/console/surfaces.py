@@ -11,16 +11,16 @@ from collections.abc import AsyncIterator, Mapping
 from http import HTTPStatus
 from typing import Any
 
-from sidecar import clock
-from sidecar.cli.conformance.check import covers, expect, settle
-from sidecar.cli.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
-from sidecar.cli.conformance.deployment import Deployment
-from sidecar.cli.conformance.symptoms import permitted, until_answered
-from sidecar.cli.demo.control_process import attached_controls
-from sidecar.cli.local_fleet.configuration import Spec, merge
-from sidecar.cli.local_fleet.processes import HOST
 from sidecar.core import canonical
 from sidecar.core.objects import halt
+from sidecar.deployment.conformance.check import covers, expect, settle
+from sidecar.deployment.conformance.demands import OPTIONAL_PARENT, in_force, put_policy
+from sidecar.deployment.conformance.deployment import Deployment
+from sidecar.deployment.conformance.symptoms import permitted, until_answered
+from sidecar.deployment.demo.control_process import attached_controls
+from sidecar.deployment.local_fleet.configuration import Spec, merge
+from sidecar.deployment.local_fleet.processes import HOST
+from sidecar.runtime.host import clock
 
 ORDER = ("--config", "authority.yaml", "--reason", "conformance")
 SILENT_ROUNDS = 10  # as long as two beats

@@ -13,7 +13,7 @@ from sidecar.cli.policy.replay import denial_report, denials
 from sidecar.cli.policy.replay.access_log import logged_request, source
 from sidecar.core.decision import gate
 from tests.cli.policy.made import CHAT, MODELS, OPS, policy_file, request, table_file, write_log
-from tests.paths import ROOT
+from tests.support.paths import ROOT
 
 
 def line(method, target, status=200, agent="curl/8", hour=12):
