@@ -25,25 +25,25 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
 # Suites that take minutes: `make campaigns`, not `make test`.
-CAMPAIGNS := tests/chaos tests/decade tests/evidence tests/late tests/latency tests/peers tests/upgrade \
-  tests/conformance tests/ext_authz tests/log_store tests/model tests/monitoring tests/proxies \
-  tests/services tests/system/benchmarks/test_smoke.py tests/system/drills/test_drills.py \
+CAMPAIGNS := tests/campaigns/chaos tests/campaigns/decade tests/campaigns/evidence tests/campaigns/late tests/campaigns/latency tests/campaigns/peers tests/campaigns/upgrade \
+  tests/campaigns/conformance tests/gate/ext_authz tests/campaigns/log_store tests/campaigns/model tests/campaigns/monitoring tests/campaigns/proxies \
+  tests/campaigns/services tests/system/benchmarks/test_smoke.py tests/system/drills/test_drills.py \
   tests/system/fuzz/test_go_forms.py tests/system/fuzz/test_go_json.py \
   tests/system/fuzz/test_differential.py tests/system/policies/test_walkthrough.py tests/runtime/process/test_start.py \
-  tests/gate/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/integration/test_$(one).py) \
+  tests/gate/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/system/integration/test_$(one).py) \
   tests/system/simulation/test_simulation.py tests/system/simulation/test_command.py \
   tests/system/secrecy/test_real_processes.py tests/system/limits/test_growth.py tests/audit_report/stock tests/cli/peers \
-  $(foreach one,reasons fleet_reasons scopes,tests/integration/test_$(one).py) \
+  $(foreach one,reasons fleet_reasons scopes,tests/system/integration/test_$(one).py) \
   tests/runtime/process/test_signals.py tests/gate/workers/test_sidecar_with_workers.py \
   tests/deployment/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
   tests/system/integration/test_level_memory.py tests/deployment/conformance/checks/test_all_checks.py
 
 # What people type, from the installation to a running fleet: `make walkthroughs`.
-WALKTHROUGHS := tests/walkthroughs
+WALKTHROUGHS := tests/campaigns/walkthroughs
 
 COMPILED := build/compiled
 # Of what is compiled, and of what runs on it.
-COMPILED_TESTS := tests/proxy tests/ext_authz tests/audit tests/telemetry tests/http tests/system/hostile/test_floods.py \
+COMPILED_TESTS := tests/gate/proxy tests/gate/ext_authz tests/audit tests/runtime/telemetry tests/system/http tests/system/hostile/test_floods.py \
   $(foreach one,merkle proof tiles,tests/core/log/test_$(one).py) \
   tests/core/decision tests/core/lease tests/core/request tests/core/rules/test_path_patterns.py \
   tests/core/follower
@@ -60,25 +60,25 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/image tests/kubernetes))
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/campaigns/image tests/campaigns/kubernetes))
 
 walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
 
 kubernetes: $(READY) ## install the chart in a real control plane, and run its pods (needs root, `make programs`)
-	@$(PY) -m pytest $(or $(ARGS),tests/kubernetes)
+	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/kubernetes)
 
 plain: $(READY) ## make deploy/plain from the chart (needs `make programs`)
 	@$(PY) -m tests.campaigns.kubernetes.chart.plain
 
 image: $(READY) ## build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
-	@$(PY) -m pytest $(or $(ARGS),tests/image)
+	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/image)
 
 first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
-	@$(PY) -m tests.walkthroughs.first_minute $(ARGS)
+	@$(PY) -m tests.campaigns.walkthroughs.first_minute $(ARGS)
 
 clients: $(READY) ## run real SDKs, servers and proxies with a real gate (needs go, java, node, chromium; ARGS=NAME)
-	@$(PY) -m tests.clients $(ARGS)
+	@$(PY) -m tests.system.clients $(ARGS)
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
 	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))
@@ -111,46 +111,46 @@ coverage: $(READY) ## run the tests and report the lines and branches they miss
 	@$(PY) -m coverage report
 
 simulate: $(READY) ## run the protocol in simulation; SEED=n replays one seed (OPTIONS="calm liars=2")
-	@$(PY) -m tests.simulation $(SEED) $(OPTIONS)
+	@$(PY) -m tests.system.simulation $(SEED) $(OPTIONS)
 
 simulate-long: $(READY) ## the same, many times, on all cores (COUNT=20000 OPTIONS="peers=5")
-	@$(PY) -m tests.simulation --count $(or $(COUNT),20000) --jobs 0 $(OPTIONS)
+	@$(PY) -m tests.system.simulation --count $(or $(COUNT),20000) --jobs 0 $(OPTIONS)
 
 decade: $(READY) ## run a domain for ten years with a clock that skips; what grows (ARGS="--years 2 --drills 1")
-	@$(PY) -m tests.decade $(ARGS)
+	@$(PY) -m tests.campaigns.decade $(ARGS)
 
 model: $(READY) ## visit every state of the protocol's models (needs spin; NAME=lease or NAME=lease/pause)
-	@$(PY) -m tests.model $(NAME) $(ARGS)
+	@$(PY) -m tests.campaigns.model $(NAME) $(ARGS)
 
 late: $(READY) ## stop sidecars over and over; what becomes of late writes (ARGS="--stops 5000")
-	@$(PY) -m tests.late $(ARGS)
+	@$(PY) -m tests.campaigns.late $(ARGS)
 
 chaos: $(READY) ## real peers, authorities and sidecars under faults; the history is checked (ARGS="--runs 1 --seed 7")
-	@$(PY) -m tests.chaos $(ARGS)
+	@$(PY) -m tests.campaigns.chaos $(ARGS)
 
 evidence: $(READY) ## damage, kill and starve the audit log; what is lost or missed (ARGS="tamper --every 7")
-	@$(PY) -m tests.evidence $(ARGS)
+	@$(PY) -m tests.campaigns.evidence $(ARGS)
 
 peers: $(READY) ## one of three peers fails in every way, under steady requests (ARGS="--way silent --tls")
-	@$(PY) -m tests.peers $(ARGS)
+	@$(PY) -m tests.campaigns.peers $(ARGS)
 
 drills: $(READY) ## cause each incident in a real fleet under load, and end it as its runbook says (ARGS=NAME)
-	@$(PY) -m tests.drills $(ARGS)
+	@$(PY) -m tests.system.drills $(ARGS)
 
 mutants: $(READY) ## remove a module's conditions one by one; which tests notice (ARGS="sidecar/core/lease/quorum.py")
 	@$(PY) -m tools.mutants $(ARGS)
 
 breakages: $(READY) ## break copies of the product; the conformance checks must notice (ARGS=--subtle)
-	@$(PY) -m tests.conformance.breakages $(ARGS)
+	@$(PY) -m tests.campaigns.conformance.breakages $(ARGS)
 
 interop: $(READY) ## let foreign implementations read what the audit log wrote (needs go, builds them)
-	@$(PY) -m tests.evidence interop $(ARGS)
+	@$(PY) -m tests.campaigns.evidence interop $(ARGS)
 
 expressions: $(READY) ## compare our expressions with CEL on random ones (COUNT=20000)
-	@$(PY) -m tests.expressions $(or $(COUNT),20000)
+	@$(PY) -m tests.system.expressions $(or $(COUNT),20000)
 
 fuzz: $(VENV)/.fuzzer ## fuzz the decoders, guided by coverage (TARGET=request SECONDS=60 KEEP=1)
-	@$(PY) -m tests.fuzz --seconds $(or $(SECONDS),60) $(if $(KEEP),--keep) $(TARGET)
+	@$(PY) -m tests.system.fuzz --seconds $(or $(SECONDS),60) $(if $(KEEP),--keep) $(TARGET)
 
 fuzz-differential: $(READY) ## mutated requests through the proxy, read by other servers (SECONDS=60 SEED=1)
 	@$(PY) -m tests.system.fuzz.differential --seconds $(or $(SECONDS),60) $(if $(SEED),--seed $(SEED))

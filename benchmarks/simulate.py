@@ -1,4 +1,4 @@
-"""Measure how many virtual seconds `tests/simulation` runs per second of user CPU time.
+"""Measure how many virtual seconds `tests/system/simulation` runs per second of user CPU time.
 
 The seeds are the same each time, with every kind of fault, as `make simulate` draws them, and with
 real signatures; each distinct signature is verified once per run. A run that breaks an invariant

@@ -6,8 +6,7 @@
   denies.
 * If a background part fails, the process ends, because a broken part might never renew the lease. A
   supervisor restarts the process, which starts closed.
-* Only `sidecar/processes/` connects parts of all folders and passes randomness to them. It does not
-  import the command line; a test checks this.
+* Each role starts in the file `run.py` of its folder. None imports the command line.
 * The module of a role is imported when it is run. A worker (`gate/workers/worker.py`) therefore
   does not load, and pay memory for, what only other roles need.
 """
@@ -36,14 +35,19 @@ EXIT_OK = 0
 EXIT_UNAVAILABLE = 69
 EXIT_CONFIGURATION = 78
 
-ROLES = ("authority", "console", "injector", "log-store", "sidecar")
+_ENTRY_POINTS = {
+    "authority": ("sidecar.authority.run", "run_authority"),
+    "console": ("sidecar.console.run", "run_console"),
+    "injector": ("sidecar.kubernetes.injector.run", "run_injector"),
+    "log-store": ("sidecar.audit.store.run", "run_log_store"),
+    "sidecar": ("sidecar.gate.run", "run_sidecar"),
+}
+ROLES = tuple(_ENTRY_POINTS)
 
 
 def _entry_point(role: str) -> Callable[[Path], Coroutine[None, None, None]]:
-    module = role.replace("-", "_")
-    entry: Callable[[Path], Coroutine[None, None, None]] = getattr(
-        import_module(f"sidecar.processes.{module}"), f"run_{module}"
-    )
+    module, name = _ENTRY_POINTS[role]
+    entry: Callable[[Path], Coroutine[None, None, None]] = getattr(import_module(module), name)
     return entry
 
 

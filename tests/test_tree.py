@@ -63,11 +63,11 @@ TESTED_ELSEWHERE = {
     "sidecar/deployment/demo/control_process.py": "tests/console/demo, as a command",
     "sidecar/deployment/demo/supervisor.py": "tests/console/demo, as a command",
     "sidecar/deployment/demo/controls": "tests/console/demo, through the page",
-    "sidecar/cli/audit/stored_logs.py": "tests/log_store, as commands",
-    "sidecar/audit/store/log_store_metrics.py": "tests/log_store, through /metrics",
+    "sidecar/cli/audit/stored_logs.py": "tests/campaigns/log_store, as commands",
+    "sidecar/audit/store/log_store_metrics.py": "tests/campaigns/log_store, through /metrics",
     "sidecar/cli/cluster": "tests/campaigns/kubernetes/test_cluster_commands.py, as a command",
     "sidecar/cli/check": "tests/cli/check/test_commands.py, through the list of checks",
-    "sidecar/kubernetes/checks": "tests/cli/check/test_workloads.py and tests/kubernetes",
+    "sidecar/kubernetes/checks": "tests/cli/check/test_workloads.py and tests/campaigns/kubernetes",
     "sidecar/authority/signing/service_entries.py": "tests/cli/epoch/test_entries.py",
     "sidecar/cli/options/service_option.py": "tests/cli/epoch/test_entries.py",
     "sidecar/core/request/field_values.py": "tests/core/decision/test_invocations.py",
@@ -86,7 +86,7 @@ TESTED_ELSEWHERE = {
     "sidecar/core/issuer/reading/batches.py": "tests/core/issuer/reading, through the readers",
     "sidecar/cli/halt/drills.py": "tests/cli/halt/test_compacting.py, as a command",
     "sidecar/core/follower/earlier_keys.py": "tests/core/follower/test_follower_catching_up.py",
-    "sidecar/runtime/host/randomness.py": "everything that makes a key: tests/processes",
+    "sidecar/runtime/host/randomness.py": "everything that makes a key: tests/gate",
 }
 
 UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME)\b")  # split: this file is searched too

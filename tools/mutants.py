@@ -1,7 +1,7 @@
 """Remove one condition at a time from a module, and list which tests notice it.
 
     make mutants ARGS="sidecar/core/lease/quorum.py"
-    make mutants ARGS="sidecar/core/follower/round.py --second tests/simulation"
+    make mutants ARGS="sidecar/core/follower/round.py --second tests/system/simulation"
 
 Two groups of tests run for each change. By default the first group is the test file of the module's
 name, and the second group is all other tests of its folder. A test may be removed when no condition

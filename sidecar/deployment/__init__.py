@@ -1,0 +1,1 @@
+"""Creates, starts and checks deployments, for the commands and for tests."""

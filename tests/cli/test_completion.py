@@ -1,4 +1,4 @@
-"""The files that `epochgate completion` changes. tests/walkthroughs presses Tab in real shells."""
+"""The files that `epochgate completion` changes. tests/campaigns/walkthroughs presses Tab in real shells."""
 
 import platform
 

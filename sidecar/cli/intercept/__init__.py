@@ -1,1 +1,1 @@
-"""The commands of `epochgate intercept`, and their nftables rules."""
+"""The commands of `epochgate intercept`."""

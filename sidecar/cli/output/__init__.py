@@ -1,1 +1,1 @@
-"""Print text, tables, JSON, errors and trust documents, for all commands."""
+"""Print tables, JSON and trust documents, for all commands."""

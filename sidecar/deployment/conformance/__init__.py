@@ -1,1 +1,1 @@
-"""The command `epochgate conformance`, and the deployment that it tests."""
+"""The checks of `epochgate conformance`, and the deployment that they test."""

@@ -1,1 +1,1 @@
-"""The command `epochgate demo`."""
+"""The fleet and the steps of `epochgate demo`."""

@@ -1,0 +1,1 @@
+"""Runs the follower against the peers, and stores what it has seen."""

@@ -1,0 +1,1 @@
+"""What a sidecar says about itself, on its status port, in its reports and in its log."""

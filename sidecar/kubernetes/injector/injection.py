@@ -1,7 +1,7 @@
 """Adds the gate to a pod, by the rules at the top of deploy/helm/files/pod.yaml.
 
 These functions do no I/O. The admission policy of the Helm chart has the same rules in CEL, and
-tests/kubernetes/injection compares the results.
+tests/campaigns/kubernetes/injection compares the results.
 """
 
 import copy

@@ -6,7 +6,7 @@ the scripts among them would then change the code digest.
 
 from pathlib import Path
 
-_PACKAGE = Path(__file__).resolve().parents[1]
+_PACKAGE = Path(__file__).resolve().parents[2]
 _INSTALLED = _PACKAGE.parent / "epochgate_files"
 
 

@@ -1,1 +1,1 @@
-"""What a process needs of the operating system: signals, cores, open files."""
+"""What each role does as a process: its start, ports, signals and state folder."""

@@ -90,7 +90,7 @@ def _run_faults(chosen):
 
 
 def _arguments(words):
-    parser = argparse.ArgumentParser(prog="python -m tests.chaos")
+    parser = argparse.ArgumentParser(prog="python -m tests.campaigns.chaos")
     parser.add_argument("--only", choices=("stolen-pod", "faults"), help="run one scenario")
     parser.add_argument("--sidecars", type=int, default=20, help="including the stolen one")
     parser.add_argument("--attack-seconds", type=float, default=60.0, help="of the stolen pod")

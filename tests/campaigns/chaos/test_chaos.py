@@ -70,7 +70,14 @@ def test_a_silence_and_a_halt_stop_all_sidecars_until_the_clear(tmp_path: Path) 
 
 
 def test_an_interrupted_run_leaves_no_process() -> None:
-    command = [sys.executable, "-m", "tests.chaos", "--only=faults", "--runs=1", "--seed=5"]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.campaigns.chaos",
+        "--only=faults",
+        "--runs=1",
+        "--seed=5",
+    ]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
     ) as child:

@@ -1,7 +1,7 @@
 """Run all checks and write the tables of docs/conformance.md.
 
-python -m tests.conformance             run the checks; the exit status is 0 if all of them hold
-python -m tests.conformance --tables    run nothing and keep the results on the page
+python -m tests.campaigns.conformance             run the checks; the exit status is 0 if all of them hold
+python -m tests.campaigns.conformance --tables    run nothing and keep the results on the page
 """
 
 import sys

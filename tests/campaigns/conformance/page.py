@@ -8,7 +8,7 @@ from sidecar.explain.requirements import ITEMS, SECTIONS
 from tests.support.paths import ROOT
 
 PATH = ROOT / "docs" / "conformance.md"
-BEGIN, END = "<!-- items: made by python -m tests.conformance -->", "<!-- /items -->"
+BEGIN, END = "<!-- items: made by python -m tests.campaigns.conformance -->", "<!-- /items -->"
 HEADER = "| item | requirement | mechanism | checks | result |\n|---|---|---|---|---|"
 
 

@@ -4,7 +4,7 @@ from tests.campaigns.conformance import page
 
 
 def test_the_tables_are_up_to_date():
-    """To repair the page: python -m tests.conformance --tables."""
+    """To repair the page: python -m tests.campaigns.conformance --tables."""
     text = page.PATH.read_text()
     assert page.update(text) == text
 

@@ -14,7 +14,7 @@ def show_progress(day):
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="python -m tests.decade", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.campaigns.decade", description=__doc__)
     parser.add_argument("--years", type=float, default=10)
     parser.add_argument("--drills", type=int, default=24, help="for each day")
     options = parser.parse_args()

@@ -53,7 +53,7 @@ def main(words):
 
 
 def _arguments(words):
-    parser = argparse.ArgumentParser(prog="python -m tests.evidence")
+    parser = argparse.ArgumentParser(prog="python -m tests.campaigns.evidence")
     parser.add_argument("campaigns", nargs="*", metavar="CAMPAIGN", help=", ".join(CAMPAIGNS),
                         choices=CAMPAIGNS)  # fmt: skip
     parser.add_argument("--records", type=int, default=10_000, help="tamper: of the large journal")

@@ -1,8 +1,8 @@
 """Start the control plane of the tests by hand.
 
-python -m tests.kubernetes                       # until Ctrl-C; prints how to reach it
-python -m tests.kubernetes kubectl get pods -A   # for one command
-python -m tests.kubernetes --install bash        # with the chart, for one shell
+python -m tests.campaigns.kubernetes                       # until Ctrl-C; prints how to reach it
+python -m tests.campaigns.kubernetes kubectl get pods -A   # for one command
+python -m tests.campaigns.kubernetes --install bash        # with the chart, for one shell
 """
 
 import argparse
@@ -20,7 +20,7 @@ from tests.campaigns.kubernetes.release import Release
 
 def main():
     parser = argparse.ArgumentParser(
-        "python -m tests.kubernetes",
+        "python -m tests.campaigns.kubernetes",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

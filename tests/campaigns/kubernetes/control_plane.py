@@ -1,7 +1,7 @@
 """A real Kubernetes control plane on 127.0.0.1: etcd, kube-apiserver and the controller manager.
 
 There is no scheduler and no kubelet, so pods stay Pending unless a test starts the node of
-`tests/kubernetes/node`. EG_TEST_KUBE_APISERVER names another build of kube-apiserver.
+`tests/campaigns/kubernetes/node`. EG_TEST_KUBE_APISERVER names another build of kube-apiserver.
 """
 
 import itertools

@@ -4,7 +4,7 @@ import json
 import secrets
 from pathlib import Path
 
-CHART = Path(__file__).resolve().parents[2] / "deploy" / "helm"
+CHART = Path(__file__).resolve().parents[3] / "deploy" / "helm"
 NAME = "epochgate"
 NAMESPACE = "epochgate-system"
 DOMAIN = "example"

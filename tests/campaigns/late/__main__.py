@@ -1,4 +1,4 @@
-"""A longer campaign: `python -m tests.late --stops 3000`."""
+"""A longer campaign: `python -m tests.campaigns.late --stops 3000`."""
 
 import argparse
 import asyncio
@@ -11,7 +11,7 @@ from tests.support.valkey import ValkeyServer
 
 
 def main(words):
-    parser = argparse.ArgumentParser(prog="python -m tests.late")
+    parser = argparse.ArgumentParser(prog="python -m tests.campaigns.late")
     parser.add_argument("--stops", type=int, default=2000, help="stops, by signal and freezer")
     parser.add_argument("--outside", type=int, default=300, help="of these, at random times")
     parser.add_argument("--delays", type=int, default=60, help="delayed system calls, per kind")

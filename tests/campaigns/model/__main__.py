@@ -1,4 +1,4 @@
-"""`python -m tests.model [NAME ...]`: runs the models and prints a table; see README.md.
+"""`python -m tests.campaigns.model [NAME ...]`: runs the models and prints a table; see README.md.
 
 NAME is a model (`lease`) or a variant (`lease/pause`); without one, all are run.
 """
@@ -19,7 +19,7 @@ HEADS = ("model", "variant", "what is different", "expected", "seen", "states", 
 
 def main(words, variants=ALL):
     """Exit code 0 when every variant came out as expected; 1 when one did not; 64; 69."""
-    parser = argparse.ArgumentParser(prog="python -m tests.model")
+    parser = argparse.ArgumentParser(prog="python -m tests.campaigns.model")
     parser.add_argument("names", nargs="*", metavar="NAME", help="lease, or lease/pause")
     parser.add_argument("--trail", action="store_true", help="show the steps to each violation")
     chosen = parser.parse_args(words)

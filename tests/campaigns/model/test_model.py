@@ -11,7 +11,7 @@ from tests.campaigns.model.spin import MissingToolError, ModelError
 from tests.campaigns.model.variants import ALL, FOLDER, LEASE, Variant
 
 README = FOLDER / "README.md"
-SOURCES = FOLDER.parent.parent / "sidecar"
+SOURCES = FOLDER.parents[2] / "sidecar"
 # core/lease/lease.py: grant, Lease.live
 NAMED = re.compile(r"  ([a-z_/]+\.py)(?:: ([A-Za-z_.]+(?:, [A-Za-z_.]+)*))?")
 HOLDS = "State-vector 36 byte, depth reached 12, errors: 0\n       21 states, stored\n"
@@ -77,7 +77,7 @@ def test_names_are_unique() -> None:
 
 
 def test_the_table_of_the_readme_has_every_row() -> None:
-    """To fix it, run `python -m tests.model` and paste the table."""
+    """To fix it, run `python -m tests.campaigns.model` and paste the table."""
     lines = [
         [cell.strip() for cell in line.strip("| ").split("|")]
         for line in README.read_text("utf-8").splitlines()

@@ -1,10 +1,10 @@
 """Let one of three peers fail in every way, with and without TLS, under steady requests.
 
-    python -m tests.peers                     # all ways; takes some minutes
-    python -m tests.peers --way silent --tls  # one of them
-    python -m tests.peers --early             # the peer fails before the fleet starts
-    python -m tests.peers --measure           # also measure the CPU time of event loop turns
-    python -m tests.peers --source FOLDER     # run another release, for comparison
+    python -m tests.campaigns.peers                     # all ways; takes some minutes
+    python -m tests.campaigns.peers --way silent --tls  # one of them
+    python -m tests.campaigns.peers --early             # the peer fails before the fleet starts
+    python -m tests.campaigns.peers --measure           # also measure the CPU time of event loop turns
+    python -m tests.campaigns.peers --source FOLDER     # run another release, for comparison
 
 For each way, a fleet with default settings serves for three times the life of a lease while its
 third peer fails. The exit status is 0 if no request was denied.

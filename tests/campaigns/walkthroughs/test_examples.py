@@ -22,11 +22,11 @@ FIRST_STEPS = ("README.md", "docs/getting-started.md")
 # The `console` blocks of rollouts.md run in tests/system/policies/test_walkthrough.py, with their
 # output.
 RUN_ELSEWHERE = {
-    "docs/admission.md": "it needs a cluster; tests/kubernetes/admission runs the same steps",
+    "docs/admission.md": "it needs a cluster; tests/campaigns/kubernetes/admission runs the same steps",
     "docs/cli.md": "it is made from the help texts",
-    "docs/helm.md": "it needs a cluster; tests/kubernetes/chart runs the same steps",
-    "docs/injection.md": "it needs a cluster; tests/kubernetes/injection runs the same steps",
-    "docs/kubernetes.md": "it needs a cluster; tests/kubernetes/end_to_end runs it",
+    "docs/helm.md": "it needs a cluster; tests/campaigns/kubernetes/chart runs the same steps",
+    "docs/injection.md": "it needs a cluster; tests/campaigns/kubernetes/injection runs the same steps",
+    "docs/kubernetes.md": "it needs a cluster; tests/campaigns/kubernetes/end_to_end runs it",
     "docs/keys.md": "test_key_rotation.py runs it under load",
     "docs/trial.md": "test_trial.py runs it with nginx",
 }
@@ -160,7 +160,7 @@ def test_commands_within_sentences_work_or_only_lack_their_arguments(own):
 
 @pytest.mark.parametrize("page", FIRST_STEPS)
 def test_the_first_steps_work_in_an_empty_folder(page, isolated):
-    """tests/walkthroughs also installs the package, so that step is left out here."""
+    """tests/campaigns/walkthroughs also installs the package, so that step is left out here."""
     isolated.serve_chat(8000)
     statuses = []
     for command in page_commands(ROOT / page):

@@ -29,7 +29,7 @@ def test_the_printed_commands_work_and_a_halt_survives_a_restart(isolated, tmp_p
     isolated.serve(8000)
     (tmp_path / "yaml.py").write_text("raise SystemExit('a file of the project was imported')")
     if system == "macos":
-        isolated.run(f"export PYTHONPATH={ROOT}/tests/walkthroughs/macos:$PYTHONPATH")
+        isolated.run(f"export PYTHONPATH={ROOT}/tests/campaigns/walkthroughs/macos:$PYTHONPATH")
     pid, output = isolated.start("epochgate up 8000", STARTED)
     request, halt, clear = re.findall(r"^  ((?:curl|epochgate) .*)", output, re.MULTILINE)[:3]
     assert (halt, clear) == ("epochgate halt --reason test", "epochgate clear")

@@ -1,6 +1,6 @@
 """Pods that the validating policy must refuse or admit.
 
-The API server (tests/kubernetes/admission) and `epochgate check --manifests` both get this table.
+The API server (tests/campaigns/kubernetes/admission) and `epochgate check --manifests` both get this table.
 Each case changes a pod that has the gate already, as a person or another injector could.
 """
 

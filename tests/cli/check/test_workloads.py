@@ -1,6 +1,6 @@
 """`check --manifests` lists what would pass ungated, and what the API server would refuse.
 
-tests/kubernetes/admission compares these answers with those of a real API server.
+tests/campaigns/kubernetes/admission compares these answers with those of a real API server.
 """
 
 import copy

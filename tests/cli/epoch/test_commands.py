@@ -21,7 +21,7 @@ from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.redis
 
-SIGNED_BEFORE = ROOT / "tests" / "policies" / "signed_before" / "policy.json"
+SIGNED_BEFORE = ROOT / "tests/system/policies/signed_before/policy.json"
 
 Three = tuple[ValkeyServer, ValkeyServer, ValkeyServer]
 

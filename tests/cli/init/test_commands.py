@@ -1,4 +1,4 @@
-"""The files of `epochgate init`; tests/walkthroughs runs the commands that it prints."""
+"""The files of `epochgate init`; tests/campaigns/walkthroughs runs the commands that it prints."""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""`epochgate inject` without a cluster. tests/kubernetes/injection runs it with one."""
+"""`epochgate inject` without a cluster. tests/campaigns/kubernetes/injection runs it with one."""
 
 import functools
 import io

@@ -1,4 +1,4 @@
-"""`epochgate intercept` with a fake nft; tests/integration uses the real one."""
+"""`epochgate intercept` with a fake nft; tests/system/integration uses the real one."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What `epochgate up` does before it starts processes; tests/walkthroughs has the rest."""
+"""What `epochgate up` does before it starts processes; tests/campaigns/walkthroughs has the rest."""
 
 import socket
 from contextlib import ExitStack

@@ -1,4 +1,4 @@
-"""No message makes the gRPC library answer with an error. tests/proxies asks with a real Envoy."""
+"""No message makes the gRPC library answer with an error. tests/campaigns/proxies asks with a real Envoy."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""The listener and its restrictions. `tests/integration` tests real redirections."""
+"""The listener and its restrictions. `tests/system/integration` tests real redirections."""
 
 import asyncio
 import socket

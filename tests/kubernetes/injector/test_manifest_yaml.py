@@ -3,7 +3,7 @@ import yaml
 
 from sidecar.kubernetes.injector import manifest_yaml
 
-# tests/kubernetes/injection checks that kubectl reads these in the same way.
+# tests/campaigns/kubernetes/injection checks that kubectl reads these in the same way.
 MEANINGS = {
     "0440": 288, "0o440": 288, "0x10": 16, "1_000": 1000, "1e3": 1000, "0.5": 0.5, "y": True,
     "Off": False, "~": None, "12:30": "12:30", "2026-01-01": "2026-01-01", "=": "=", "1Gi": "1Gi",

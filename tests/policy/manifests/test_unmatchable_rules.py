@@ -12,7 +12,7 @@ from sidecar.policy.manifests import loader, unmatchable_rules
 from sidecar.policy.manifests.manifest import ResourceError
 from tests.support.paths import ROOT
 
-SIGNED = ROOT / "tests" / "policies" / "signed_before" / "policy.json"
+SIGNED = ROOT / "tests/system/policies/signed_before/policy.json"
 
 
 @pytest.mark.parametrize(

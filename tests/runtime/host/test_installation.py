@@ -1,4 +1,4 @@
-"""Commands that add an extra. tests/walkthroughs runs them in real environments."""
+"""Commands that add an extra. tests/campaigns/walkthroughs runs them in real environments."""
 
 import shlex
 import sys

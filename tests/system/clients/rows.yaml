@@ -278,7 +278,7 @@ haproxy:
   cut: last event has our message; the WebSocket is closed with 1013 and the reason
   recovered: true
   note: It checked an exempt path, so it kept forwarding to the closed gate, and the client got our
-    message. See [the configuration](../tests/clients/servers/programs/haproxy.cfg).
+    message. See [the configuration](../tests/system/clients/servers/programs/haproxy.cfg).
 nginx:
   title: nginx
   version: 1.22.1
@@ -288,4 +288,4 @@ nginx:
   cut: last event has our message; the WebSocket is closed with 1013 and the reason
   recovered: true
   note: It ran with `proxy_http_version 1.1` and `proxy_buffering off`, and passed on the headers `Upgrade`
-    and `Connection`. See [the configuration](../tests/clients/servers/programs/nginx.conf).
+    and `Connection`. See [the configuration](../tests/system/clients/servers/programs/nginx.conf).

@@ -1,6 +1,6 @@
 """Alert rules, dashboards and runbooks fit each other and the metrics of the code.
 
-`tests/monitoring/` runs the same queries against a real Prometheus.
+`tests/campaigns/monitoring/` runs the same queries against a real Prometheus.
 """
 
 import re

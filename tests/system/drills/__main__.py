@@ -1,9 +1,9 @@
 """Cause incidents in real fleets under load, and end them with the commands of the runbooks.
 
-    python -m tests.drills                   # all drills
-    python -m tests.drills peer-lost         # the drills of one runbook entry
-    python -m tests.drills peer-lost/empty   # one drill
-    python -m tests.drills --keep FOLDER     # keep the logs and a transcript of each drill
+    python -m tests.system.drills                   # all drills
+    python -m tests.system.drills peer-lost         # the drills of one runbook entry
+    python -m tests.system.drills peer-lost/empty   # one drill
+    python -m tests.system.drills --keep FOLDER     # keep the logs and a transcript of each drill
 
 The exit status is 1 if a drill failed or exceeded its limit. See docs/drills.md.
 """
@@ -24,7 +24,7 @@ Times are seconds, for the sidecar that denied longest. `closed`: the gate had t
 def main(words):
     """Run the chosen drills and print their table."""
     parser = argparse.ArgumentParser(
-        prog="python -m tests.drills",
+        prog="python -m tests.system.drills",
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )

@@ -1,8 +1,8 @@
 """Coverage-guided fuzzing of one decoder after the other: `make fuzz`.
 
-    python -m tests.fuzz [--seconds N] [--keep] [NAME ...]    all decoders, 60 s each
-    python -m tests.fuzz replay NAME FILE                     one input again, in plain Python
-    python -m tests.fuzz add NAME FILE                        keep one input for `make test`
+    python -m tests.system.fuzz [--seconds N] [--keep] [NAME ...]    all decoders, 60 s each
+    python -m tests.system.fuzz replay NAME FILE                     one input again, in plain Python
+    python -m tests.system.fuzz add NAME FILE                        keep one input for `make test`
 
 The results are in `.fuzz/NAME`. With `--keep`, the smallest set of inputs with the same coverage is
 written to `tests/system/fuzz/corpus`.
@@ -42,7 +42,7 @@ def main(words):
         budgets.check(TARGETS[words[1]].check, data)
         say("holds")
         return 0
-    parser = argparse.ArgumentParser(prog="python -m tests.fuzz")
+    parser = argparse.ArgumentParser(prog="python -m tests.system.fuzz")
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--keep", action="store_true")
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(TARGETS))
@@ -83,7 +83,7 @@ def _fuzz(name, seconds, *, keep):
         sys.exit(f"error: the fuzzer did not run for {name}")
     if crash is not None:
         sys.stderr.write(_trace(log))
-        say(f"  DOES NOT HOLD: python -m tests.fuzz replay {name} {crash}")
+        say(f"  DOES NOT HOLD: python -m tests.system.fuzz replay {name} {crash}")
     if keep and crash is None:
         _keep(name, folder)
     return int(executed[1]) if executed else 0, round(spent), new, int(crash is not None)

@@ -1,4 +1,4 @@
-"""Runs one decoder in one process under libFuzzer. `python -m tests.fuzz` starts it.
+"""Runs one decoder in one process under libFuzzer. `python -m tests.system.fuzz` starts it.
 
     python -m tests.system.fuzz.engine NAME [arguments of libFuzzer]
 

@@ -1,4 +1,4 @@
-"""Run every row once, and write the tables of README.md: `python -m tests.http`."""
+"""Run every row once, and write the tables of README.md: `python -m tests.system.http`."""
 
 import asyncio
 

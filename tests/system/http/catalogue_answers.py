@@ -192,7 +192,7 @@ ROWS: tuple[AnswerRow, ...] = (
            answer(CODED, body="zz\r\n\r\n"), in_body=True),
 )  # fmt: skip
 
-# `tests/proxy/websocket` has the responses to handshakes that reach the upstream.
+# `tests/gate/proxy/websocket` has the responses to handshakes that reach the upstream.
 ASKED: tuple[Row, ...] = (
     refused("R11", "bytes sent behind an upgrade to websocket, in case the answer is 200",
             get("Connection: Upgrade", "Upgrade: websocket") + get(line="GET /v1/y HTTP/1.1"),

@@ -557,7 +557,7 @@ ROWS: tuple[TimedRow, ...] = (
              "503 EG801, closed, 0 of 1 complete upstream", the_gate_closes_within_a_body),
     TimedRow("T11", "contained within an answer", "incomplete, outcome cut",
              the_gate_closes_within_an_answer),
-    TimedRow("T12", "a websocket handshake without a version (tunnels: tests/proxy/websocket)",
+    TimedRow("T12", "a websocket handshake without a version (tunnels: tests/gate/proxy/websocket)",
              "501 EG011, closed, 0 bytes upstream", a_websocket_at_the_deadline),
     TimedRow("T13", "10,000 requests at once", "10000 answers in order, 0 bytes upstream",
              ten_thousand_sent_ahead),

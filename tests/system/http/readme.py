@@ -1,6 +1,6 @@
 """Makes the tables of README.md: each row with its expected and its observed result.
 
-`python -m tests.http` runs each row in one piece, and writes the tables between their markers.
+`python -m tests.system.http` runs each row in one piece, and writes the tables between their markers.
 """
 
 import re
@@ -131,7 +131,7 @@ def table(name: str, rows: Sequence[Line]) -> str:
 def filled(text: str, seen: dict[str, list[str]]) -> str:
     """Return the text with new tables. Without `seen`, the observed results stay unchanged."""
     for name, rows in lines().items():
-        begin, end = f"<!-- {name}: made by python -m tests.http -->", f"<!-- /{name} -->"
+        begin, end = f"<!-- {name}: made by python -m tests.system.http -->", f"<!-- /{name} -->"
         pattern = re.compile(re.escape(begin) + "(.*?)" + re.escape(end), re.DOTALL)
         old = pattern.search(text)
         assert old is not None, f"README.md has no markers for {name}"

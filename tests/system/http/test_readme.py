@@ -4,7 +4,7 @@ from tests.system.http import readme
 
 
 def test_the_readme_contains_the_tables_of_the_catalogue() -> None:
-    """To update the tables, run: python -m tests.http."""
+    """To update the tables, run: python -m tests.system.http."""
     text = readme.README.read_text()
     assert readme.filled(text, {}) == text
 

@@ -1,7 +1,7 @@
 """A real sidecar process between a real client and an upstream, with three real peers.
 
 The authority is a `Hand`: it signs with the deterministic keys of the tests, so that a test can
-decide exactly what each peer serves, even objects that no authority would sign. `tests/processes`
+decide exactly what each peer serves, even objects that no authority would sign. `tests/gate`
 tests the real authority.
 
 After every test, the fixture `world` checks the strongest invariant: the requests that reached the

@@ -22,7 +22,7 @@ USAGE = 64
 
 def main(words: Sequence[str]) -> int:
     """Exit code 0 when every invariant held, 1 when one did not, 64 on wrong usage."""
-    parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.system.simulation", description=__doc__)
     parser.add_argument("--count", type=int, default=SCENARIOS, help="fresh scenarios to run")
     parser.add_argument("--jobs", type=int, default=1, help="processes; 0 for one per core")
     parser.add_argument("--first", type=int, help="the first seed; drawn unless given")
@@ -34,7 +34,7 @@ def main(words: Sequence[str]) -> int:
     except SystemExit as error:
         return USAGE if error.code else 0
     except ValueError as error:
-        sys.stderr.write(f"python -m tests.simulation: {error}\n")
+        sys.stderr.write(f"python -m tests.system.simulation: {error}\n")
         return USAGE
     if seeds:
         return replay(seeds[0], fixed)

@@ -16,12 +16,12 @@ I10 nothing written once closed    tests/gate/proxy/test_exchange.py,
 tests/campaigns/late/test_late.py
 I11 equivocation closes            S5 here
 I12 what may open a closed gate    here, for halts and latches
-I13 memory of a connection         tests/gate/proxy/test_downstream.py, tests/hostile
+I13 memory of a connection         tests/gate/proxy/test_downstream.py, tests/system/hostile
 I14 tasks end with a connection    tests/gate/proxy/test_connection_limit.py, test_shell.py
 I15 one outcome for each request   tests/audit/read/test_outcomes.py,
 tests/gate/proxy/test_outcome_records.py
 I16 clean connections only         tests/gate/proxy/upstream/test_connection.py
-I17 our headers reach the service  tests/http (hop-by-hop and reserved fields)
+I17 our headers reach the service  tests/system/http (hop-by-hop and reserved fields)
 I18 counters agree with records    tests/gate/test_run.py
 I19 one signature for each number  A1 and A6 here
 I20 incoherent clocks close        fresh.py; also I2 wants both clocks, S1 holds while one is sound

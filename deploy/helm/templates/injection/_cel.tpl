@@ -1,6 +1,6 @@
 {{- /*
 The rules of files/pod.yaml in CEL, for the mutating policy and the validating policies.
-sidecar/injector has the same rules in Python, and tests/kubernetes/injection compares the results.
+sidecar/kubernetes/injector has the same rules in Python, and tests/campaigns/kubernetes/injection compares the results.
 Unless a comment says otherwise, pass the root context.
 */}}
 

@@ -1,6 +1,6 @@
 {{- /*
 Restores the probes and hooks that Istio's injector has rewritten (rule 5 of files/pod.yaml).
-sidecar/injector/istio_probes.py does the same in Python.
+sidecar/kubernetes/injector/istio_probes.py does the same in Python.
 */}}
 
 {{- /* Entries of `variables`. CEL has no JSON parser, so regular expressions read Istio's list. */}}

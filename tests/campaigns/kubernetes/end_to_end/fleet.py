@@ -35,7 +35,7 @@ class Fleet:
         self.chat.wait()
         self.answer_before = self.chat.ask()
         self.commands = documented_commands("epochgate cluster install")
-        for line in self.commands[1:]:  # tests/image builds the image
+        for line in self.commands[1:]:  # tests/campaigns/image builds the image
             self.shell(line)
         (self.deployment,) = (file.parent for file in self.folder.glob("*/values.yaml"))
         self.chat.wait()

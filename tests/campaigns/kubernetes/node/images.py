@@ -1,6 +1,6 @@
 """What the node runs in place of an image: programs of this machine, in a read-only root.
 
-The image of Epochgate is this clone with its Python, started as the Dockerfile says. tests/image
+The image of Epochgate is this clone with its Python, started as the Dockerfile says. tests/campaigns/image
 tests the real image.
 """
 
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from sidecar.deployment.local_fleet.processes import valkey_server
 
-ROOT = Path(__file__).resolve().parents[3]
+ROOT = Path(__file__).resolve().parents[4]
 MODEL = "example.org/model:1"
 PATH = "/opt/epochgate/bin:/opt/image/bin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 

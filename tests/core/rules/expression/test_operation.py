@@ -1,4 +1,4 @@
-"""Operators and arithmetic; tests/expressions compares their results with CEL."""
+"""Operators and arithmetic; tests/system/expressions compares their results with CEL."""
 
 import pytest
 

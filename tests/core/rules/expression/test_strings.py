@@ -1,4 +1,4 @@
-"""Text functions of expressions; tests/expressions compares them with CEL."""
+"""Text functions of expressions; tests/system/expressions compares them with CEL."""
 
 import pytest
 

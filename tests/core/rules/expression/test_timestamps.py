@@ -1,4 +1,4 @@
-"""Timestamps and durations in expressions; tests/expressions compares them with CEL."""
+"""Timestamps and durations in expressions; tests/system/expressions compares them with CEL."""
 
 import pytest
 

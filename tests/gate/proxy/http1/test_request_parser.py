@@ -1,4 +1,4 @@
-"""The request parser. The catalogue in `tests/http` has more malformed requests."""
+"""The request parser. The catalogue in `tests/system/http` has more malformed requests."""
 
 import pytest
 from hypothesis import example, given

@@ -1,4 +1,4 @@
-"""Find the drills: each module in `tests/drills/incidents` marks its scripts with `@drill`."""
+"""Find the drills: each module in `tests/system/drills/incidents` marks its scripts with `@drill`."""
 
 import functools
 from collections.abc import Callable
@@ -29,8 +29,8 @@ def drill(name, *, is_new_root=False):
 def find_all():
     """Return all scripts by name."""
     found = {}
-    for file in sorted((ROOT / "tests/drills/incidents").glob("*.py")):
-        for value in vars(import_module(f"tests.drills.incidents.{file.stem}")).values():
+    for file in sorted((ROOT / "tests/system/drills/incidents").glob("*.py")):
+        for value in vars(import_module(f"tests.system.drills.incidents.{file.stem}")).values():
             if isinstance(value, Script):
                 assert found.setdefault(value.name, value) is value, f"two drills: {value.name}"
     return found

@@ -1,0 +1,1 @@
+"""Puts the gate into pods, and checks the objects of a cluster."""

@@ -1,0 +1,1 @@
+"""Tools for the authors of policies. `core/rules/` evaluates signed policies in the gate."""

@@ -1,1 +1,0 @@
-"""The servers and listening sockets of a sidecar, with one process or with workers."""

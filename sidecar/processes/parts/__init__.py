@@ -1,1 +1,0 @@
-"""What processes are assembled from; each part connects modules of several folders."""

@@ -1,1 +1,0 @@
-"""Collects what the reports of a sidecar say about its gate, and sends them without a follower."""

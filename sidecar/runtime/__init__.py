@@ -1,0 +1,1 @@
+"""What all roles need: configuration, connections to the peers, telemetry and the host."""
