@@ -24,22 +24,9 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --generate-hashes --no-emit-index-url --no-emit-find-links --no-annotate \
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
-# Suites that take minutes: `make campaigns`, not `make test`.
-CAMPAIGNS := tests/campaigns/chaos tests/campaigns/decade tests/campaigns/evidence tests/campaigns/late tests/campaigns/latency tests/campaigns/peers tests/campaigns/upgrade \
-  tests/campaigns/conformance tests/gate/ext_authz tests/campaigns/log_store tests/campaigns/model tests/campaigns/monitoring tests/campaigns/proxies \
-  tests/campaigns/services tests/system/benchmarks/test_smoke.py tests/system/drills/test_drills.py \
-  tests/system/fuzz/test_go_forms.py tests/system/fuzz/test_go_json.py \
-  tests/system/fuzz/test_differential.py tests/system/policies/test_walkthrough.py tests/runtime/process/test_start.py \
-  tests/gate/proxy/test_services.py $(foreach one,audit_space fleet_view integrity rotation,tests/system/integration/test_$(one).py) \
-  tests/system/simulation/test_simulation.py tests/system/simulation/test_command.py \
-  tests/system/secrecy/test_real_processes.py tests/system/limits/test_growth.py tests/audit_report/stock tests/cli/peers \
-  $(foreach one,reasons fleet_reasons scopes,tests/system/integration/test_$(one).py) \
-  tests/runtime/process/test_signals.py tests/gate/workers/test_sidecar_with_workers.py \
-  tests/deployment/demo/test_claims.py tests/cli/governance/test_recover.py tests/cli/output/test_hostile_text.py \
-  tests/system/integration/test_level_memory.py tests/deployment/conformance/checks/test_all_checks.py
-
-# What people type, from the installation to a running fleet: `make walkthroughs`.
-WALKTHROUGHS := tests/campaigns/walkthroughs
+PARALLEL := --numprocesses auto --dist loadfile
+# These suites have targets of their own, and `make campaigns` leaves them out.
+NAMED_SUITES := $(addprefix tests/campaigns/,walkthroughs kubernetes image)
 
 COMPILED := build/compiled
 # Of what is compiled, and of what runs on it.
@@ -52,116 +39,116 @@ COMPILED_TESTS := tests/gate/proxy tests/gate/ext_authz tests/audit tests/runtim
   simulate-long decade model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs policies bench \
   clients first-minute kubernetes plain image breakages latency lock programs venv clean
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+help: ## list the usual targets; ALL=1 adds single suites and checks
+	@awk -F ':.*## ' '/^[a-z-]+:.* ##$(if $(ALL),+) / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see the gate work (ARGS=...)
 	@$(VENV)/bin/epochgate demo $(ARGS)
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(addprefix --ignore=,$(CAMPAIGNS) $(WALKTHROUGHS) tests/campaigns/image tests/campaigns/kubernetes))
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign' --ignore=tests/campaigns)
 
-walkthroughs: $(READY) ## run the commands that people type, against whole fleets and fresh installations
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(WALKTHROUGHS))
+walkthroughs: $(READY) ### run the commands that people type, against whole fleets and fresh installations
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) tests/campaigns/walkthroughs)
 
-kubernetes: $(READY) ## install the chart in a real control plane, and run its pods (needs root, `make programs`)
+kubernetes: $(READY) ### install the chart in a real control plane, and run its pods (needs root, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/kubernetes)
 
-plain: $(READY) ## make deploy/plain from the chart (needs `make programs`)
+plain: $(READY) ### make deploy/plain from the chart (needs `make programs`)
 	@$(PY) -m tests.campaigns.kubernetes.chart.plain
 
-image: $(READY) ## build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
+image: $(READY) ### build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/image)
 
-first-minute: $(READY) ## install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
+first-minute: $(READY) ### install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
 	@$(PY) -m tests.campaigns.walkthroughs.first_minute $(ARGS)
 
-clients: $(READY) ## run real SDKs, servers and proxies with a real gate (needs go, java, node, chromium; ARGS=NAME)
+clients: $(READY) ### run real SDKs, servers and proxies with a real gate (needs go, java, node, chromium; ARGS=NAME)
 	@$(PY) -m tests.system.clients $(ARGS)
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(CAMPAIGNS))
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m campaign $(addprefix --ignore=,$(NAMED_SUITES)))
 
 check: lint types layers coverage ## everything that must hold before a change is merged
 
-lint: $(READY) ## ruff: rules and formatting
+lint: $(READY) ### ruff: rules and formatting
 	@$(PY) -m ruff check .
 	@$(PY) -m ruff format --check .
 
-types: $(READY) ## mypy --strict
+types: $(READY) ### mypy --strict
 	@$(PY) -m mypy
 
-layers: $(READY) ## import-linter: arrows point down only
+layers: $(READY) ### import-linter: arrows point down only
 	@$(VENV)/bin/lint-imports
 
 format: $(READY) ## fix what ruff can fix, then format
 	@$(PY) -m ruff check --fix-only .
 	@$(PY) -m ruff format .
 
-compiled: $(COMPILED)/.built ## build with the hot path compiled, and its tests beside it (needs a C compiler)
+compiled: $(COMPILED)/.built ### build with the hot path compiled, and its tests beside it (needs a C compiler)
 
-test-compiled: $(COMPILED)/.built ## run the tests of the data plane against that build
-	@cd $(COMPILED) && $(CURDIR)/$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadfile $(COMPILED_TESTS))
+test-compiled: $(COMPILED)/.built ### run the tests of the data plane against that build
+	@cd $(COMPILED) && $(CURDIR)/$(PY) -m pytest $(or $(ARGS),$(PARALLEL) $(COMPILED_TESTS))
 
-coverage: $(READY) ## run the tests and report the lines and branches they miss
+coverage: $(READY) ### run the tests and report the lines and branches they miss
 	@rm -f .coverage .coverage.*
 	@$(PY) -m coverage run -m pytest $(ARGS)
 	@$(PY) -m coverage combine --quiet
 	@$(PY) -m coverage report
 
-simulate: $(READY) ## run the protocol in simulation; SEED=n replays one seed (OPTIONS="calm liars=2")
+simulate: $(READY) ### run the protocol in simulation; SEED=n replays one seed (OPTIONS="calm liars=2")
 	@$(PY) -m tests.system.simulation $(SEED) $(OPTIONS)
 
-simulate-long: $(READY) ## the same, many times, on all cores (COUNT=20000 OPTIONS="peers=5")
+simulate-long: $(READY) ### the same, many times, on all cores (COUNT=20000 OPTIONS="peers=5")
 	@$(PY) -m tests.system.simulation --count $(or $(COUNT),20000) --jobs 0 $(OPTIONS)
 
-decade: $(READY) ## run a domain for ten years with a clock that skips; what grows (ARGS="--years 2 --drills 1")
+decade: $(READY) ### run a domain for ten years with a clock that skips; what grows (ARGS="--years 2 --drills 1")
 	@$(PY) -m tests.campaigns.decade $(ARGS)
 
-model: $(READY) ## visit every state of the protocol's models (needs spin; NAME=lease or NAME=lease/pause)
+model: $(READY) ### visit every state of the protocol's models (needs spin; NAME=lease or NAME=lease/pause)
 	@$(PY) -m tests.campaigns.model $(NAME) $(ARGS)
 
-late: $(READY) ## stop sidecars over and over; what becomes of late writes (ARGS="--stops 5000")
+late: $(READY) ### stop sidecars over and over; what becomes of late writes (ARGS="--stops 5000")
 	@$(PY) -m tests.campaigns.late $(ARGS)
 
-chaos: $(READY) ## real peers, authorities and sidecars under faults; the history is checked (ARGS="--runs 1 --seed 7")
+chaos: $(READY) ### real peers, authorities and sidecars under faults; the history is checked (ARGS="--runs 1 --seed 7")
 	@$(PY) -m tests.campaigns.chaos $(ARGS)
 
-evidence: $(READY) ## damage, kill and starve the audit log; what is lost or missed (ARGS="tamper --every 7")
+evidence: $(READY) ### damage, kill and starve the audit log; what is lost or missed (ARGS="tamper --every 7")
 	@$(PY) -m tests.campaigns.evidence $(ARGS)
 
-peers: $(READY) ## one of three peers fails in every way, under steady requests (ARGS="--way silent --tls")
+peers: $(READY) ### one of three peers fails in every way, under steady requests (ARGS="--way silent --tls")
 	@$(PY) -m tests.campaigns.peers $(ARGS)
 
-drills: $(READY) ## cause each incident in a real fleet under load, and end it as its runbook says (ARGS=NAME)
+drills: $(READY) ### cause each incident in a real fleet under load, and end it as its runbook says (ARGS=NAME)
 	@$(PY) -m tests.system.drills $(ARGS)
 
-mutants: $(READY) ## remove a module's conditions one by one; which tests notice (ARGS="sidecar/core/lease/quorum.py")
+mutants: $(READY) ### remove a module's conditions one by one; which tests notice (ARGS="sidecar/core/lease/quorum.py")
 	@$(PY) -m tools.mutants $(ARGS)
 
-breakages: $(READY) ## break copies of the product; the conformance checks must notice (ARGS=--subtle)
+breakages: $(READY) ### break copies of the product; the conformance checks must notice (ARGS=--subtle)
 	@$(PY) -m tests.campaigns.conformance.breakages $(ARGS)
 
-interop: $(READY) ## let foreign implementations read what the audit log wrote (needs go, builds them)
+interop: $(READY) ### let foreign implementations read what the audit log wrote (needs go, builds them)
 	@$(PY) -m tests.campaigns.evidence interop $(ARGS)
 
-expressions: $(READY) ## compare our expressions with CEL on random ones (COUNT=20000)
+expressions: $(READY) ### compare our expressions with CEL on random ones (COUNT=20000)
 	@$(PY) -m tests.system.expressions $(or $(COUNT),20000)
 
 fuzz: $(VENV)/.fuzzer ## fuzz the decoders, guided by coverage (TARGET=request SECONDS=60 KEEP=1)
 	@$(PY) -m tests.system.fuzz --seconds $(or $(SECONDS),60) $(if $(KEEP),--keep) $(TARGET)
 
-fuzz-differential: $(READY) ## mutated requests through the proxy, read by other servers (SECONDS=60 SEED=1)
+fuzz-differential: $(READY) ### mutated requests through the proxy, read by other servers (SECONDS=60 SEED=1)
 	@$(PY) -m tests.system.fuzz.differential --seconds $(or $(SECONDS),60) $(if $(SEED),--seed $(SEED))
 
 docs: $(READY) ## make the reference pages, runbooks and dashboards from the code
 	@$(PY) -m tools.reference
 
-policies: $(READY) ## compile the expressions of policies/ into the package, after you changed one
+policies: $(READY) ### compile the expressions of policies/ into the package, after you changed one
 	@$(PY) -m tools.precompile
 
-latency: $(READY) ## compare the latency of the gate with that of the merge base (ARGS="--base COMMIT")
+latency: $(READY) ### compare the latency of the gate with that of the merge base (ARGS="--base COMMIT")
 	@$(PY) -m benchmarks.latency $(ARGS)
 
 bench: $(COMPILED)/.built ## run one benchmark: NAME=decide
@@ -180,7 +167,7 @@ lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
 programs: $(READY) ## install Kubernetes, Helm, proxies and image tools for the tests (needs micromamba)
 	@$(PROGRESS) $(PY) -m tests.support.programs
 
-venv: $(READY) ## make the environment and nothing else
+venv: $(READY) ### make the environment and nothing else
 
 clean: ## remove the environment, caches and build results
 	@rm -rf $(VENV) build dist htmlcov .coverage .coverage.* .hypothesis .mypy_cache .pytest_cache \
@@ -215,7 +202,7 @@ $(VENV)/.fuzzer: requirements-fuzz.lock $(READY)
 
 # From a copy, because the build leaves its libraries beside the sources, where they would be taken
 # for them. The wheel is unpacked, not installed: an editable install would be found first.
-$(COMPILED)/.built: $(READY) $(shell find sidecar tests -name '*.py') $(shell find policies deploy docs -type f 2>/dev/null) pyproject.toml
+$(COMPILED)/.built: $(READY) $(shell find sidecar tests tools -name '*.py') $(shell find policies deploy docs -type f 2>/dev/null) pyproject.toml
 	@echo "compiling the hot path"
 	@rm -rf $(COMPILED) build/wheel build/source
 	@mkdir -p build/source
@@ -223,7 +210,7 @@ $(COMPILED)/.built: $(READY) $(shell find sidecar tests -name '*.py') $(shell fi
 	@$(PROGRESS) HATCH_BUILD_HOOK_ENABLE_MYPYC=true $(PIP) wheel --quiet --no-deps --no-build-isolation \
 	  --wheel-dir build/wheel build/source
 	@$(PY) -m zipfile -e build/wheel/*.whl $(COMPILED)
-	@cp -r tests benchmarks policies deploy docs pyproject.toml README.md $(COMPILED)
+	@cp -r tests tools benchmarks policies deploy docs pyproject.toml README.md $(COMPILED)
 	@touch $@
 
 $(READY): $(VENV)/.locked pyproject.toml

@@ -25,7 +25,7 @@ from queue import SimpleQueue
 from tests.support.paths import ROOT
 
 LIMIT_S = 300
-FOLDERS = ("sidecar", "tests", "policies", "docs", "deploy")
+FOLDERS = ("sidecar", "tests", "tools", "policies", "docs", "deploy")
 
 
 def conditions(text):

@@ -1,4 +1,7 @@
-"""The files that `epochgate completion` changes. tests/campaigns/walkthroughs presses Tab in real shells."""
+"""The files that `epochgate completion` changes.
+
+tests/campaigns/walkthroughs presses Tab in real shells.
+"""
 
 import platform
 

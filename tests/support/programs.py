@@ -1,7 +1,7 @@
 """Programs from conda-forge that tests run: Kubernetes, Helm, proxies and image tools.
 
-`python -m tests.support.programs` installs them with micromamba in the user's cache folder, or in the
-folder that EG_TEST_PROGRAMS names. `make programs` and `.ci/run` do that.
+`python -m tests.support.programs` installs them with micromamba in the user's cache folder, or in
+the folder that EG_TEST_PROGRAMS names. `make programs` and `.ci/run` do that.
 """
 
 import hashlib

@@ -21,7 +21,7 @@ Threshold = Annotated[int, msgspec.Meta(ge=1, le=envelope.SIGNATURES_MAX)]
 Public = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 
 HOLDER_MAX_CHARS = 64
-# Letters of every script and their joiners are allowed. The characters that `sidecar.core.escape` does
+# Letters of every script and their joiners are allowed. The characters that `core/escape.py` does
 # not print are not, because they could hide a part of a name or reverse it on the screen.
 HOLDER_PATTERN = (
     r"\A[^\x00-\x1f\x7f-\x9f\xad\u061c\u180e\u200b\u200e\u200f\u2028-\u202e\u2060-\u206f\ufeff"

@@ -1,4 +1,4 @@
-"""Writes the log lines of the agent, in the format of `runtime/telemetry/logs.py` without its imports."""
+"""Writes the agent's log in the format of `runtime/telemetry/logs.py` without its imports."""
 
 import sys
 import time

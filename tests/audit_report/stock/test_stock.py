@@ -35,9 +35,12 @@ SUMS, SCRIPT, SIGNATURE, COUNT = re.findall(
 PERSON = "ab" * 32
 DAY_MS = 86_400_000
 
-pytestmark = pytest.mark.skipif(
-    not all(map(shutil.which, TOOLS)), reason=f"needs these programs: {', '.join(TOOLS)}"
-)
+pytestmark = [
+    pytest.mark.campaign,
+    pytest.mark.skipif(
+        not all(map(shutil.which, TOOLS)), reason=f"needs these programs: {', '.join(TOOLS)}"
+    ),
+]
 
 
 class Fleet:

@@ -1,6 +1,6 @@
 """Run all checks and write the tables of docs/conformance.md.
 
-python -m tests.campaigns.conformance             run the checks; the exit status is 0 if all of them hold
+python -m tests.campaigns.conformance             run the checks; exit with 0 if all of them hold
 python -m tests.campaigns.conformance --tables    run nothing and keep the results on the page
 """
 

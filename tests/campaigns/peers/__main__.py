@@ -3,7 +3,7 @@
     python -m tests.campaigns.peers                     # all ways; takes some minutes
     python -m tests.campaigns.peers --way silent --tls  # one of them
     python -m tests.campaigns.peers --early             # the peer fails before the fleet starts
-    python -m tests.campaigns.peers --measure           # also measure the CPU time of event loop turns
+    python -m tests.campaigns.peers --measure           # also time the turns of the event loop
     python -m tests.campaigns.peers --source FOLDER     # run another release, for comparison
 
 For each way, a fleet with default settings serves for three times the life of a lease while its

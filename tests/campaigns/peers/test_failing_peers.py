@@ -1,6 +1,7 @@
 """No request is denied while one of three peers fails, or while all peers change their password.
 
-`python -m tests.campaigns.peers` runs all ways of failing; these tests run some of them side by side.
+`python -m tests.campaigns.peers` runs all ways of failing; these tests run some of them side by
+side.
 """
 
 import asyncio

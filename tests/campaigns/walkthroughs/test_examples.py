@@ -22,10 +22,10 @@ FIRST_STEPS = ("README.md", "docs/getting-started.md")
 # The `console` blocks of rollouts.md run in tests/system/policies/test_walkthrough.py, with their
 # output.
 RUN_ELSEWHERE = {
-    "docs/admission.md": "it needs a cluster; tests/campaigns/kubernetes/admission runs the same steps",
+    "docs/admission.md": "it needs a cluster; tests/campaigns/kubernetes/admission runs it",
     "docs/cli.md": "it is made from the help texts",
-    "docs/helm.md": "it needs a cluster; tests/campaigns/kubernetes/chart runs the same steps",
-    "docs/injection.md": "it needs a cluster; tests/campaigns/kubernetes/injection runs the same steps",
+    "docs/helm.md": "it needs a cluster; tests/campaigns/kubernetes/chart runs it",
+    "docs/injection.md": "it needs a cluster; tests/campaigns/kubernetes/injection runs it",
     "docs/kubernetes.md": "it needs a cluster; tests/campaigns/kubernetes/end_to_end runs it",
     "docs/keys.md": "test_key_rotation.py runs it under load",
     "docs/trial.md": "test_trial.py runs it with nginx",

@@ -1,7 +1,8 @@
 """Pods that the validating policy must refuse or admit.
 
-The API server (tests/campaigns/kubernetes/admission) and `epochgate check --manifests` both get this table.
-Each case changes a pod that has the gate already, as a person or another injector could.
+The API server (tests/campaigns/kubernetes/admission) and `epochgate check --manifests` both get
+this table. Each case changes a pod that has the gate already, as a person or another injector
+could.
 """
 
 import copy

@@ -23,7 +23,7 @@ from tests.support import builders
 from tests.support.valkey import HOST
 from tests.system.integration.harness import LIMIT_S, Hand
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow]
 
 
 def until(condition):

@@ -15,6 +15,8 @@ from tests.cli.output.hostile_fleet import FORGED, TEXT, HostileFleet, HostileSe
 from tests.support.paths import ROOT
 from tests.support.valkey import ValkeyServer
 
+pytestmark = pytest.mark.campaign
+
 COMMANDS = ROOT / "sidecar" / "cli"
 PRINTERS = {"output/console.py", "output/questions.py"}
 PROGRAMS = {"local_fleet/upstream.py"}  # talks to the process that starts it, not to people

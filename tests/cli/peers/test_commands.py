@@ -15,7 +15,7 @@ from sidecar.terminal import BAD_DATA, FAILURE, USAGE
 from tests.cli.peers.deployment import ADMINISTRATOR, Deployment, first_accounts
 from tests.support import builders
 
-pytestmark = pytest.mark.redis
+pytestmark = [pytest.mark.campaign, pytest.mark.redis]
 
 REPORTS, HEADS = redis_keys.reports_key("test"), redis_keys.heads_key("test")
 

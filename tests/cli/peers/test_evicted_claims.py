@@ -6,7 +6,7 @@ from sidecar.authority.signing import object_signer
 from sidecar.core.peers import redis_keys
 from tests.cli.operator_session import Operator
 
-pytestmark = pytest.mark.redis
+pytestmark = [pytest.mark.campaign, pytest.mark.redis]
 
 
 @pytest.mark.parametrize("is_taken", [False, True])

@@ -1,4 +1,7 @@
-"""What `epochgate up` does before it starts processes; tests/campaigns/walkthroughs has the rest."""
+"""What `epochgate up` does before it starts processes.
+
+tests/campaigns/walkthroughs has the rest.
+"""
 
 import socket
 from contextlib import ExitStack

@@ -18,6 +18,8 @@ from sidecar.deployment.demo.client import Client, Stream, _message, _read_event
 from sidecar.deployment.demo.fleet import DemoFleet
 from sidecar.runtime.config import read
 
+pytestmark = pytest.mark.campaign
+
 DEMO_S = 300  # on a busy machine
 
 

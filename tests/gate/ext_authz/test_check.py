@@ -25,7 +25,7 @@ from tests.support.builders import make_epoch
 KEY = bytes(range(32))
 FIRST = decision_id(0)
 
-pytestmark = pytest.mark.parametrize("adapter", ADAPTERS)
+pytestmark = [pytest.mark.campaign, pytest.mark.parametrize("adapter", ADAPTERS)]
 
 
 async def test_a_permit_is_recorded_with_its_outcome_and_counted(adapter):

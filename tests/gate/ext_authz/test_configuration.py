@@ -11,6 +11,8 @@ from sidecar.runtime.config.sections import Address, UnixAddress
 from tests.runtime.config.builders import SIDECAR, write
 from tests.runtime.config.test_check import refused, sidecar
 
+pytestmark = pytest.mark.campaign
+
 INBOUND = '{inbound: "127.0.0.1:17001"}'
 ONLY_AUTHZ = SIDECAR.replace(INBOUND, '{authz: {http: "127.0.0.1:17003", grpc: "unix:g"}}')
 

@@ -1,4 +1,7 @@
-"""No message makes the gRPC library answer with an error. tests/campaigns/proxies asks with a real Envoy."""
+"""No message makes the gRPC library answer with an error.
+
+tests/campaigns/proxies asks with a real Envoy.
+"""
 
 import asyncio
 
@@ -11,6 +14,8 @@ from sidecar.runtime.config.sections import UnixAddress
 from tests.gate.ext_authz.adapters import JSON, Request, answering
 from tests.gate.ext_authz.test_check import make_strict, read_models
 from tests.gate.proxy.test_model import GOOD
+
+pytestmark = pytest.mark.campaign
 
 
 async def test_large_and_invalid_messages_are_answered():

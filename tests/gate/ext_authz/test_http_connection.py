@@ -8,6 +8,8 @@ from tests.gate.ext_authz.adapters import JSON, Request, answering, read_reply
 from tests.gate.ext_authz.test_check import make_strict, read_models
 from tests.gate.proxy.test_model import GOOD
 
+pytestmark = pytest.mark.campaign
+
 FORWARDED = Request().forwarded()
 
 

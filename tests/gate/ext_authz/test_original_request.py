@@ -15,6 +15,8 @@ from sidecar.gate.ext_authz import original_request
 from tests.gate.ext_authz.adapters import ADAPTERS, JSON, Request, answering
 from tests.gate.proxy.test_model import GOOD, HALTED, OTHER, republish, routes_with_model_header
 
+pytestmark = pytest.mark.campaign
+
 REQUESTS, SEED = 300, 16
 ORDINARY = [
     Request(b"POST", b"/v1/chat", JSON, GOOD), Request(b"PUT", b"/v1/chat?a=%c0", JSON, GOOD),

@@ -8,6 +8,8 @@ from sidecar.gate.ext_authz import check, server
 from tests.gate.ext_authz.adapters import answering
 from tests.gate.ext_authz.test_check import make_strict
 
+pytestmark = pytest.mark.campaign
+
 
 @pytest.mark.parametrize("adapter", ["envoy-http", "envoy-grpc"])
 async def test_closing_waits_for_an_answer_that_waits_for_the_disk(adapter, monkeypatch):

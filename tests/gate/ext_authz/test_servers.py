@@ -21,6 +21,8 @@ from tests.gate.ext_authz.adapters import CHECK, Request, decode, read_reply
 from tests.gate.proxy.world import Client
 from tests.system.integration.harness import HOST, LIMIT_S
 
+pytestmark = pytest.mark.campaign
+
 ANY = f"{HOST}:0"
 CHAT = Request(target=b"/v1/chat/completions")
 

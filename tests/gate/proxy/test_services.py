@@ -12,6 +12,8 @@ import pytest
 from tests.gate.proxy.world import Client, RealClock, World, made_routes, request, running
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.campaign
+
 UVICORN = ("uvicorn", "tests.gate.proxy.services:asgi", "--log-level", "warning", "--fd")
 GUNICORN = ("gunicorn", "tests.gate.proxy.services:wsgi", "--workers", "1", "--bind")
 ONE_BY_ONE = ("tests.gate.proxy.services",)

@@ -1,4 +1,7 @@
-"""What a sidecar adds to its reports. `tests/system/integration/test_fleet_view.py` has the real holds."""
+"""What a sidecar adds to its reports.
+
+`tests/system/integration/test_fleet_view.py` has the real holds.
+"""
 
 from sidecar.core.decision import report_counters
 from sidecar.core.decision.gate import Gate

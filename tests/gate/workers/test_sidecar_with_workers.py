@@ -34,7 +34,7 @@ from tests.runtime.config import builders as config_builders
 from tests.support import builders
 from tests.system.integration.harness import HOST, LIMIT_S, TTL_MS, World
 
-pytestmark = pytest.mark.sidecar(workers=2)
+pytestmark = [pytest.mark.campaign, pytest.mark.sidecar(workers=2)]
 
 PARENT_KEY = bytes(range(32))
 

@@ -1,4 +1,7 @@
-"""The rules of deploy/helm/files/pod.yaml. tests/campaigns/kubernetes/injection holds the policy to them."""
+"""The rules of deploy/helm/files/pod.yaml.
+
+tests/campaigns/kubernetes/injection holds the policy to them.
+"""
 
 import copy
 

@@ -1,4 +1,7 @@
-"""The sets of ports in an injected pod. `tests/campaigns/kubernetes/pod` runs the rules in the kernel."""
+"""The sets of ports in an injected pod.
+
+`tests/campaigns/kubernetes/pod` runs the rules in the kernel.
+"""
 
 from sidecar.kubernetes.intercept import pod_rules
 from sidecar.runtime.host.pod_network import PodNetwork

@@ -146,7 +146,10 @@ def test_no_other_process_can_write_or_truncate(memory: int) -> None:
 
 def test_another_process_can_read_the_memory(memory: int) -> None:
     Writer(memory, exclusive=True).publish(b"over there")
-    code = f"from sidecar.runtime.host.shared_memory import Reader; print(Reader({memory}).read().decode())"
+    code = (
+        "from sidecar.runtime.host.shared_memory import Reader\n"
+        f"print(Reader({memory}).read().decode())"
+    )
     out = subprocess.check_output([sys.executable, "-c", code], pass_fds=(memory,))
     assert out == b"over there\n"
 

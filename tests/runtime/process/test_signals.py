@@ -18,6 +18,8 @@ from sidecar.runtime.process.signals import Shutdown
 from sidecar.runtime.telemetry import logs
 from tests.system.integration.harness import HOST, LIMIT_S, World
 
+pytestmark = pytest.mark.campaign
+
 SLOW = {"delay": "60s", "timeout": "60s"}
 
 

@@ -14,11 +14,14 @@ import yaml
 from tests.support.valkey import ValkeyServer
 from tests.system.integration.harness import HOST, Hand, Sidecar
 
+pytestmark = pytest.mark.campaign
+
 LIMIT_S = 20
 IMPORTED = re.compile(r"^import time:.*\| +(\S+)$", re.MULTILINE)
 NOT_IN_A_PLAIN_SIDECAR = (
     "aiohttp", "click", "google", "grpc", "http.client", "http.server", "importlib.metadata",
-    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli", "sidecar.gate.ext_authz",
+    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli",
+    "sidecar.gate.ext_authz",
     "sidecar.gate.workers.worker_supervisor",
 )  # fmt: skip
 # Libraries complain about an open session only if the garbage collector happens to find it.

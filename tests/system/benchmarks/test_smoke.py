@@ -15,6 +15,8 @@ from benchmarks.fleet.replay import replaying
 from benchmarks.fleet.run import faults
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.campaign
+
 
 def run(*arguments: str) -> "subprocess.CompletedProcess[str]":
     return subprocess.run(

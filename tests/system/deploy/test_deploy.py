@@ -50,7 +50,7 @@ GATE = named("Deployment", "chat")["spec"]["template"]["spec"]
 # Files.
 
 
-# The templates of the chart become YAML when Helm renders them: see tests/campaigns/kubernetes/chart.
+# The templates become YAML when Helm renders the chart: see tests/campaigns/kubernetes/chart.
 YAML_FILES = sorted({*DEPLOY.rglob("*.yaml")} - {*DEPLOY.glob("helm/templates/**/*.yaml")})
 
 

@@ -9,6 +9,8 @@ from tests.system.drills.harness import runner, scripts
 from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
+pytestmark = pytest.mark.campaign
+
 SHORT = ("peer-lost/rolled-back", "halted-after-clear")
 
 

@@ -1,7 +1,7 @@
 """Coverage-guided fuzzing of one decoder after the other: `make fuzz`.
 
     python -m tests.system.fuzz [--seconds N] [--keep] [NAME ...]    all decoders, 60 s each
-    python -m tests.system.fuzz replay NAME FILE                     one input again, in plain Python
+    python -m tests.system.fuzz replay NAME FILE                     one input again, without fuzzer
     python -m tests.system.fuzz add NAME FILE                        keep one input for `make test`
 
 The results are in `.fuzz/NAME`. With `--keep`, the smallest set of inputs with the same coverage is

@@ -11,6 +11,8 @@ from tests.system.fuzz.differential import Meant, Tally, View, judge, read_forwa
 from tests.system.fuzz.mutate import REQUEST_MUTATIONS
 from tests.system.fuzz.tap import Disagreement, Tap, tapped
 
+pytestmark = pytest.mark.campaign
+
 SEED = 1
 CASES = 500
 ANSWERS = 600

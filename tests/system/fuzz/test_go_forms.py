@@ -10,9 +10,13 @@ import subprocess
 from base64 import b64decode, b64encode
 from pathlib import Path
 
+import pytest
+
 from tests.support.programs import require
 from tests.system.fuzz import forms
 from tests.system.fuzz.mutate import blindly
+
+pytestmark = pytest.mark.campaign
 
 SOURCE = Path(__file__).parent / "go_forms" / "main.go"
 

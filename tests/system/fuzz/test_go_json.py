@@ -10,10 +10,14 @@ import subprocess
 from base64 import b64decode, b64encode
 from pathlib import Path
 
+import pytest
+
 from tests.support.programs import require
 from tests.system.fuzz import json_bodies
 from tests.system.fuzz.mutate import blindly
 from tests.system.fuzz.targets import TARGETS
+
+pytestmark = pytest.mark.campaign
 
 SOURCE = Path(__file__).parent / "go_json" / "main.go"
 

@@ -127,7 +127,10 @@ def test_an_input_that_takes_too_long_is_detected(monkeypatch: pytest.MonkeyPatc
 
 
 def test_an_input_that_takes_too_much_memory_is_detected() -> None:
-    code = "from tests.system.fuzz import budgets as b; b.limit_memory(); bytes(2 * b.MEMORY_MAX_BYTES)"
+    code = (
+        "from tests.system.fuzz import budgets\n"
+        "budgets.limit_memory(); bytes(2 * budgets.MEMORY_MAX_BYTES)"
+    )
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, check=False)
     assert b"MemoryError" in done.stderr
 

@@ -1,6 +1,7 @@
 """Makes the tables of README.md: each row with its expected and its observed result.
 
-`python -m tests.system.http` runs each row in one piece, and writes the tables between their markers.
+`python -m tests.system.http` runs each row in one piece, and writes the tables between their
+markers.
 """
 
 import re

@@ -112,10 +112,7 @@ def forked_fleets(*modules):
         modules: Names of further modules that the forks need.
     """
     from sidecar.cli.main import COMMANDS  # noqa: PLC0415
-    from sidecar.deployment.local_fleet import (
-        fleet,
-        processes,
-    )
+    from sidecar.deployment.local_fleet import fleet, processes  # noqa: PLC0415
 
     commands = [place.partition(":")[0] for place, _ in COMMANDS.values()]
     forks = Forks([*SIDECAR, "sidecar.authority.run", *commands, *modules])

@@ -23,6 +23,8 @@ from tests.cli.written import ROUTES
 from tests.support.paths import ROOT
 from tests.system.limits import policies
 
+pytestmark = pytest.mark.campaign
+
 RULES, GROWTH_MAX = 20, 12
 
 

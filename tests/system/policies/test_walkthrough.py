@@ -19,6 +19,8 @@ import pytest
 
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.campaign
+
 PAGE = ROOT / "docs" / "rollouts.md"
 END = "end of output"
 

@@ -19,7 +19,7 @@ from sidecar.deployment.local_fleet.processes import Process
 from sidecar.runtime.process import core_files
 from tests.support.paths import ROOT
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow]
 
 MARK = "s3cretMARK"
 ENVIRONMENT = os.environ | {"PYTHONPATH": str(ROOT)}

@@ -12,6 +12,8 @@ from tests.system.simulation.planted import PLANTED, Planted
 from tests.system.simulation.run import run
 from tests.system.simulation.scenario import CALM
 
+pytestmark = pytest.mark.campaign
+
 
 def planted(name: str) -> Planted:
     return next(item for item in PLANTED if item.name == name)

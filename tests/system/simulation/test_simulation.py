@@ -33,6 +33,8 @@ from tests.system.simulation.rounds.short_beats import SHORT
 from tests.system.simulation.run import Outcome, run
 from tests.system.simulation.scenario import CALM, FRESHNESS, LONG_MS, PLAIN, THIEVES
 
+pytestmark = pytest.mark.campaign
+
 CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
 # blobs that no peer kept (423). The others are there to cover much.
@@ -413,7 +415,10 @@ def test_different_seeds_give_different_traces() -> None:
 
 
 def digest_in_a_process(hash_seed: str) -> str:
-    code = "from tests.system.simulation.run import run\nprint(run(1001, untidy=True, regions=2).digest)"
+    code = (
+        "from tests.system.simulation.run import run\n"
+        "print(run(1001, untidy=True, regions=2).digest)"
+    )
     done = subprocess.run(
         [sys.executable, "-c", code],
         cwd=ROOT,

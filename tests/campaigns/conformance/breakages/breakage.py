@@ -42,7 +42,8 @@ class Breakage:
         for old, new in filter(None, ((self.old, self.new), self.also)):
             assert text.count(old) == 1, (
                 f"{self}: {self.file} contains {old!r} {text.count(old)} times, not once; "
-                f"update tests/campaigns/conformance/breakages/rows.py, then run: make breakages ARGS={self}"
+                f"update tests/campaigns/conformance/breakages/rows.py, "
+                f"then run: make breakages ARGS={self}"
             )
             text = text.replace(old, new)
         return text

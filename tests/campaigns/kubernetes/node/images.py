@@ -1,7 +1,7 @@
 """What the node runs in place of an image: programs of this machine, in a read-only root.
 
-The image of Epochgate is this clone with its Python, started as the Dockerfile says. tests/campaigns/image
-tests the real image.
+The image of Epochgate is this clone with its Python, started as the Dockerfile says.
+tests/campaigns/image tests the real image.
 """
 
 import json

@@ -20,6 +20,8 @@ from sidecar.deployment.conformance.checks import (
 )
 from sidecar.deployment.conformance.checks.console import surfaces
 
+pytestmark = pytest.mark.campaign
+
 MODULES = (
     continuity, coordination, distributed, evidence, journal, profiles, runtime, telemetry, tracing,
     trust, durability, propagation,

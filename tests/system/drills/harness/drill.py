@@ -256,7 +256,7 @@ class Drill(Fleet):
         return releases.released(releases.FIRST, self.folder / "releases")
 
     def small_disk(self, place, size="4m"):
-        """Mount a small file system on a new or empty folder; `tests.support.mounted.fill` fills it."""
+        """Mount a small file system on a new or empty folder; `mounted.fill` fills it."""
         if place.exists():
             place.rmdir()
         self.cleanup.enter_context(mounted.small_disk(place, size)).chmod(0o700)

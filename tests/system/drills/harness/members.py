@@ -103,7 +103,7 @@ class Member(Controls, Process):
     Attributes:
         file: The configuration file.
         spec: The `spec` of the configuration.
-        release: A `tests.campaigns.upgrade.releases.Release` to run from the next start on, or None.
+        release: An earlier `Release` to run from the next start on, or None.
     """
 
     def __init__(self, role, name, file, spec, starter):

@@ -1,4 +1,4 @@
-"""Find the drills: each module in `tests/system/drills/incidents` marks its scripts with `@drill`."""
+"""Find the drills: each module in `incidents/` marks its scripts with `@drill`."""
 
 import functools
 from collections.abc import Callable
