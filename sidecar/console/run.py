@@ -17,7 +17,7 @@ from sidecar.console.server import context
 from sidecar.runtime.config import check, read
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.config.roles.console import SOCKET_VARIABLE, is_loopback
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 from sidecar.runtime.process import state_folder
 from sidecar.runtime.process.credential_renewal import RenewedToken, renewing_context

@@ -8,7 +8,7 @@ import urllib.request
 from http.client import HTTPResponse
 from urllib.parse import urlsplit
 
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.terminal import USAGE, CliError
 
 

@@ -19,7 +19,7 @@ from sidecar.audit_report.period import Period
 from sidecar.audit_report.record_ref import RecordRef
 from sidecar.audit_report.wording import counted, reason_text
 from sidecar.core.log.record import StateChangeRecord
-from sidecar.core.objects.trust_body import TrustBody
+from sidecar.core.objects.trust import TrustBody
 
 CHANGES_MAX = 200  # listed changes of each kind; the earliest are kept
 JOINED_MS = 3_600_000  # counts of denials with a shorter pause between them are one change

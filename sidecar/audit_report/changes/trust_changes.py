@@ -3,7 +3,7 @@
 from sidecar.audit_report.changes.section import ChangedValue
 from sidecar.audit_report.wording import time_text
 from sidecar.core.objects import signers
-from sidecar.core.objects.trust_body import Role, RoleKeys, TrustBody
+from sidecar.core.objects.trust import Role, RoleKeys, TrustBody
 
 
 def differences(old: TrustBody, new: TrustBody) -> tuple[ChangedValue, ...]:

@@ -19,8 +19,7 @@ from sidecar.cli.status import fetch_state
 from sidecar.core.expiry import DAY_MS
 from sidecar.core.rules import routes
 from sidecar.deployment.http_client import local_url, open_url
-from sidecar.runtime.config.sections import SidecarConfig
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address, SidecarConfig
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.runtime.telemetry.process_metrics import CPU, MEMORY

@@ -5,8 +5,7 @@ from collections.abc import Iterator, Mapping
 
 from sidecar.cli.check.deployment import Deployment
 from sidecar.deployment.finding import Finding, list_names
-from sidecar.runtime.config.sections import PeerAddress
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address, PeerAddress
 from sidecar.runtime.sync.server_check import VERSION_MIN
 
 MEMORY_PERCENT = 80

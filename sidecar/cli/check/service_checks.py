@@ -13,7 +13,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.deployment.finding import Finding, list_names
 from sidecar.deployment.http_client import is_this_machine
 from sidecar.deployment.local_fleet import processes
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 SOCKET_TABLES = (Path("/proc/net/tcp"), Path("/proc/net/tcp6"))
 _LISTENING = "0A"

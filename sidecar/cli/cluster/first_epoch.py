@@ -16,7 +16,7 @@ from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.deployment.scaffold import policies
 from sidecar.deployment.scaffold.policies import POLICY_FILE, READY_MADE, ROUTES_FILE
 from sidecar.deployment.scaffold.specs import HOST
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 from sidecar.terminal import CliError
 

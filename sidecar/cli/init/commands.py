@@ -24,7 +24,7 @@ from sidecar.deployment.scaffold import specs
 from sidecar.deployment.scaffold.policies import READY_MADE
 from sidecar.runtime.config import units
 from sidecar.runtime.config.field import WHEN_FULL
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.terminal import USAGE, CliError
 
 T = TypeVar("T")

@@ -10,7 +10,7 @@ from sidecar.deployment.scaffold.models.model_list import ModelList
 from sidecar.deployment.scaffold.specs import HOST, INBOUND
 from sidecar.runtime.config.field import WHEN_FULL
 from sidecar.runtime.config.roles.console import DEFAULT_ADDRESS
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 PEER_PORTS = (17021, 17022, 17023)
 

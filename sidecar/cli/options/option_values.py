@@ -16,7 +16,7 @@ from sidecar.deployment.scaffold.policies import READY_MADE
 from sidecar.deployment.scaffold.specs import HOST
 from sidecar.runtime.config import units
 from sidecar.runtime.config.keys import PEERS_MAX
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 
 def name(text: str) -> str:

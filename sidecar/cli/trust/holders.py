@@ -12,7 +12,7 @@ from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
 from sidecar.core import envelope
 from sidecar.core.envelope import PublicKey
 from sidecar.core.instant import WallMs
-from sidecar.core.objects.trust_body import HOLDER_MAX_CHARS, HOLDER_PATTERN, TrustBody
+from sidecar.core.objects.trust import HOLDER_MAX_CHARS, HOLDER_PATTERN, TrustBody
 from sidecar.runtime.host import signer
 from sidecar.terminal import CliError
 

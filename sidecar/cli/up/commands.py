@@ -35,7 +35,7 @@ from sidecar.deployment.scaffold.models.servers import NO_ANSWER
 from sidecar.deployment.scaffold.policies import READY_MADE, ROUTES_FILE
 from sidecar.policy.manifests import loader
 from sidecar.runtime.config import units
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.terminal import UNAVAILABLE, USAGE, CliError
 
 SETTINGS = Settings(gate_files.AUTHORITY_FILE, gate_files.SIDECAR_FILE, keys.FOLDER)

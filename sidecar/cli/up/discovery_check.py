@@ -5,7 +5,7 @@ from urllib.parse import urlsplit
 
 from sidecar.core.rules.routes import RouteTable
 from sidecar.deployment.scaffold.probe import objects, send, texts
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 _CARD_PATHS = ("/.well-known/agent-card.json", "/.well-known/agent.json")  # before A2A 0.3
 _OAUTH_PATHS = ("/.well-known/oauth-authorization-server", "/.well-known/openid-configuration")

@@ -24,7 +24,7 @@ from sidecar.deployment.http_client import local_url
 from sidecar.deployment.local_fleet import processes
 from sidecar.deployment.scaffold import accounts
 from sidecar.runtime.config import read
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync.peer_failures import CeremonyError

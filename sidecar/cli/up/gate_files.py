@@ -22,7 +22,7 @@ from sidecar.deployment.scaffold.specs import HOST, INBOUND
 from sidecar.runtime.config import read
 from sidecar.runtime.config.as_written import yaml_limits
 from sidecar.runtime.config.keys import AUTHORITY, SIDECAR
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import atomic_file, bounded_read, saved_text
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.terminal import CONFIGURATION, UNAVAILABLE, USAGE, CliError

@@ -5,7 +5,7 @@ from http import HTTPStatus
 
 from sidecar.deployment.scaffold.policies import MCP_HEADERS, MCP_INITIALIZE
 from sidecar.deployment.scaffold.probe import send
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 # Some servers answer all paths alike. A status counts only if it differs from that of this path.
 _NO_SUCH_PATH = "/epochgate-probe"

@@ -23,7 +23,7 @@ from sidecar.deployment.scaffold.models.servers import NO_ANSWER, ModelReader
 from sidecar.deployment.scaffold.policies import ROUTES_FILE
 from sidecar.policy.manifests import loader
 from sidecar.runtime.config import units
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.terminal import CliError
 

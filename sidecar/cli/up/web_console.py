@@ -14,7 +14,7 @@ from sidecar.deployment.scaffold import accounts, specs
 from sidecar.runtime.config import read
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.config.roles.console import CONSOLE, DEFAULT_ADDRESS
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 FILE = "console.yaml"
 

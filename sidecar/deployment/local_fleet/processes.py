@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from sidecar.core.instant import boot_after, ms_until
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock, installation
 from sidecar.terminal import UNAVAILABLE, CliError
 

@@ -6,7 +6,7 @@ import shlex
 from dataclasses import dataclass
 
 from sidecar.deployment.http_client import curl_command
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import bundled_files
 
 POLICY_FILE, ROUTES_FILE, CASES_FILE = "policy.yaml", "routes.yaml", "cases.yaml"

@@ -8,7 +8,7 @@ import threading
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 TIMEOUT_S = 3.0  # for the whole response
 MAX_BYTES = 4 * 1024 * 1024

@@ -5,7 +5,7 @@ from typing import Any
 
 from sidecar.core.objects.trust import Role
 from sidecar.deployment.scaffold import accounts, keys
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 HOST = "127.0.0.1"
 INBOUND = Address(HOST, 17001)

@@ -42,6 +42,7 @@ from sidecar.runtime.config.sections import Limits, Timeouts
 from sidecar.runtime.host.clock import Clock
 
 CONNECT_ATTEMPTS_MAX = 2  # for each exchange; a new connection may close before it is used
+TRACEPARENT_BYTES = 55  # version, trace ID, span ID and flags
 
 Outcome = Literal["permit", "exempt", "deny", "cut", "late", "abort", "failed", "gone", "mirrored"]
 

@@ -11,7 +11,7 @@ from sidecar.core.request.head import Header, RequestHead
 from sidecar.gate.proxy.http1 import websocket_handshake
 from sidecar.gate.proxy.http1.header_names import PLAIN, REQUEST, SHOWN, TOKEN, Names
 from sidecar.gate.proxy.http1.request_parser import BODILESS, RequestParser
-from sidecar.runtime.config.traffic import Limits
+from sidecar.runtime.config.sections import Limits
 
 # Limits of sizes depend on the configuration of a sidecar, not on the policy.
 _BYTES_MAX = 4 * 1024 * 1024

@@ -18,7 +18,7 @@ from sidecar.audit.format import log_start, segments
 from sidecar.audit_report import make, stock
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.request import Request
-from sidecar.audit_report.stock import checks, formats
+from sidecar.audit_report.stock import verify as script
 from sidecar.core import canonical
 from sidecar.core.log import tiles
 from sidecar.core.objects import epoch, halt, trust
@@ -144,12 +144,12 @@ def test_the_script_needs_only_the_standard_library_of_python_3_8():
 
 
 def test_the_script_names_files_and_types_as_the_product_does(fleet, sound):
-    log = formats.Log(log_of(sound, fleet.pods[0]))
+    log = script.Log(log_of(sound, fleet.pods[0]))
     for number in (0, 999, 1000, 1_234_067):
         assert log.bundle(number) == log.folder / tiles.path(tiles.ENTRIES, number)
-    assert [checks.TRUST, checks.EPOCH] == [trust.PAYLOAD_TYPE, epoch.PAYLOAD_TYPE]
-    assert checks.ROLES["halt"] == tuple(role.value for role in halt.HALT_ROLES)
-    assert checks.ROLES["clear"] == tuple(role.value for role in halt.CLEAR_ROLES)
+    assert [script.TRUST, script.EPOCH] == [trust.PAYLOAD_TYPE, epoch.PAYLOAD_TYPE]
+    assert script.ROLES["halt"] == tuple(role.value for role in halt.HALT_ROLES)
+    assert script.ROLES["clear"] == tuple(role.value for role in halt.CLEAR_ROLES)
 
 
 def test_all_commands_pass_on_a_sound_report(fleet, sound):

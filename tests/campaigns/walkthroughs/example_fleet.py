@@ -9,7 +9,7 @@ from sidecar.deployment.local_fleet import configuration
 from sidecar.deployment.local_fleet.processes import valkey_server
 from sidecar.deployment.scaffold import policies, specs
 from sidecar.policy.manifests.loader import load_policy
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.campaigns.walkthroughs.terminal import Terminal
 from tests.support.paths import ROOT
 

@@ -17,7 +17,7 @@ from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.deployment.finding import list_names
 from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.deployment.local_fleet.fleet import Fleet, running
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.support.builders import DAY_MS
 
 

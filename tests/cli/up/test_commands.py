@@ -13,7 +13,7 @@ from sidecar.cli.main import epochgate
 from sidecar.cli.up import commands, gate_files, policy_choice, recognition, record, web_console
 from sidecar.deployment.local_fleet import processes
 from sidecar.runtime.config import read
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.support.valkey import free_port
 
 

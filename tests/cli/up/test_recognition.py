@@ -13,7 +13,7 @@ from starlette.applications import Starlette
 from starlette.routing import Mount
 
 from sidecar.cli.up.recognition import recognise
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.deployment.scaffold.scripted_service import scripted_service
 
 REPLY = '{"jsonrpc": "2.0", "id": 1, "result": {}}'

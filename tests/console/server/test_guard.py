@@ -8,7 +8,7 @@ from aiohttp import web
 from sidecar.console.server.access import SESSION_S
 from sidecar.console.server.context import Part
 from sidecar.console.server.headers import security_headers
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.console.server.served import BEARER, TOKEN, WITH_TOKEN, next_event, serve
 
 API = "/api/trust"

@@ -7,8 +7,7 @@ import pytest
 
 from sidecar.core import canonical, escape, readable
 from sidecar.core.objects.signers import name_keys, signed_by
-from sidecar.core.objects.trust import Role
-from sidecar.core.objects.trust_body import HOLDER_PATTERN
+from sidecar.core.objects.trust import HOLDER_PATTERN, Role
 from sidecar.core.reason import ProtocolError
 from tests.support import builders
 from tests.support.rotation import NAMES, NO_NAMES, with_holders

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from sidecar.core import canonical
-from sidecar.core.objects.trust_body import Role, TrustBody
+from sidecar.core.objects.trust import Role, TrustBody
 from sidecar.core.reason import ProtocolError, Reason
 from tests.support import builders
 

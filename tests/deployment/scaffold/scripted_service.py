@@ -5,7 +5,7 @@ import threading
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 
 class _Handler(BaseHTTPRequestHandler):

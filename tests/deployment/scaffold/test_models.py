@@ -13,7 +13,7 @@ from sidecar.core.rules import routes
 from sidecar.deployment.scaffold import policies, probe
 from sidecar.deployment.scaffold.models import inquiry, model_list, route_text, servers
 from sidecar.policy.manifests import loader
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.deployment.scaffold.scripted_service import cards, litellm, ollama, scripted_service
 from tests.support.paths import ROOT
 

@@ -12,7 +12,7 @@ from sidecar.core.request.source_body import ModelBody
 from sidecar.core.rules.policy_body import ParentBody
 from sidecar.gate.proxy.mirror import MirrorParser
 from sidecar.runtime.config import check
-from sidecar.runtime.config.traffic import Address, Limits
+from sidecar.runtime.config.sections import Address, Limits
 from tests.gate.proxy.world import TRUST, decision_id, made_policy, request, running
 from tests.support.builders import make_epoch
 

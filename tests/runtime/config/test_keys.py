@@ -5,9 +5,16 @@ import dataclasses
 import pytest
 
 from sidecar.runtime.config import sections
-from sidecar.runtime.config.entry_keys import MEASURED, PEER, SINK, WITNESS
 from sidecar.runtime.config.field import Field, Unit
-from sidecar.runtime.config.keys import AUTHORITY_FIELDS, KINDS, SIDECAR_FIELDS
+from sidecar.runtime.config.keys import (
+    AUTHORITY_FIELDS,
+    KINDS,
+    MEASURED,
+    PEER,
+    SIDECAR_FIELDS,
+    SINK,
+    WITNESS,
+)
 
 FIELDS = [*SIDECAR_FIELDS, *AUTHORITY_FIELDS]
 FILLED = {

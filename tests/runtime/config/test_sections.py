@@ -8,8 +8,7 @@ import pytest
 
 from sidecar.runtime.config import handover, sections
 from sidecar.runtime.config.read import read_sidecar
-from sidecar.runtime.config.sections import PeerAddress
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address, PeerAddress
 from tests.runtime.config import builders
 
 

@@ -18,11 +18,15 @@ pytestmark = pytest.mark.campaign
 
 LIMIT_S = 20
 IMPORTED = re.compile(r"^import time:.*\| +(\S+)$", re.MULTILINE)
+ABOVE_THE_GATE = (
+    "audit_report", "authority", "cli", "console", "deployment", "explain", "kubernetes", "policy",
+    "terminal",
+)  # fmt: skip
 NOT_IN_A_PLAIN_SIDECAR = (
     "aiohttp", "click", "google", "grpc", "http.client", "http.server", "importlib.metadata",
-    "prometheus_client", "redis", "rich", "sidecar.authority", "sidecar.cli",
-    "sidecar.gate.ext_authz",
+    "prometheus_client", "redis", "rich", "sidecar.core.issuer", "sidecar.gate.ext_authz",
     "sidecar.gate.workers.worker_supervisor",
+    *(f"sidecar.{name}" for name in ABOVE_THE_GATE),
 )  # fmt: skip
 # Libraries complain about an open session only if the garbage collector happens to find it.
 COLLECTING_AT_EXIT = """

@@ -6,7 +6,7 @@ from http import HTTPStatus
 from sidecar.core.instant import BootNs, ms_until
 from sidecar.deployment.scaffold import probe
 from sidecar.deployment.scaffold.probe import Json
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 
 _NOT_READY = (

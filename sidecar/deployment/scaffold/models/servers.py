@@ -12,7 +12,7 @@ from sidecar.deployment.scaffold.models import litellm, model_list, ollama, open
 from sidecar.deployment.scaffold.models.inquiry import Inquiry, RefusedError
 from sidecar.deployment.scaffold.models.model_list import Answer, Entry, ModelList
 from sidecar.deployment.scaffold.probe import texts
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 
 NO_ANSWER = ModelList(remark="the service does not answer")

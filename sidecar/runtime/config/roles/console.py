@@ -10,8 +10,7 @@ from urllib.parse import urlsplit
 
 from sidecar.runtime.config.credential_files import SecretFile, ServerTlsFiles
 from sidecar.runtime.config.field import Field, Unit
-from sidecar.runtime.config.sections import PeerAddress
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address, PeerAddress
 
 CONSOLE = "ConsoleConfig"
 DEFAULT_ADDRESS = Address("127.0.0.1", 17020)

@@ -9,7 +9,7 @@ from typing import Any
 from sidecar.runtime.config.credential_files import SecretFile
 from sidecar.runtime.config.field import Field, Unit
 from sidecar.runtime.config.problem import Problem
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 
 LOG_STORE = "LogStoreConfig"
 

@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.gate.proxy.http1.client_address import ClientAddresses, with_forwarded_for
 from sidecar.gate.proxy.http1.request_parser import RequestParser
-from sidecar.runtime.config.traffic import Limits
+from sidecar.runtime.config.sections import Limits
 from tests.gate.proxy.world import request, running
 
 FORGED = "X-Forwarded-For: 10.0.0.1\r\nx_forwarded_for: 10.0.0.2\r\nX-Real-IP: 10.0.0.3\r\n"

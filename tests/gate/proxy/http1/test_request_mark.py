@@ -4,7 +4,7 @@ import pytest
 
 from sidecar.gate.proxy.http1 import request_mark
 from sidecar.gate.proxy.http1.request_parser import RequestParser
-from sidecar.runtime.config.traffic import Limits
+from sidecar.runtime.config.sections import Limits
 from tests.gate.proxy.world import running
 
 HEAD = b"%b / HTTP/1.1\r\nhost: a\r\nX-Epochgate-Test: %b\r\n\r\n"

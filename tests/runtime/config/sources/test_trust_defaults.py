@@ -2,7 +2,7 @@
 
 import pytest
 
-from sidecar.core.objects.trust_body import Limits, Quorum
+from sidecar.core.objects.trust import Limits, Quorum
 from sidecar.runtime.config import fingerprint
 from sidecar.runtime.config.check import against_trust
 from sidecar.runtime.config.problem import ConfigError

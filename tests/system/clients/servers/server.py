@@ -9,7 +9,7 @@ from pathlib import Path
 
 from sidecar.cli.up.recognition import recognise
 from sidecar.deployment.local_fleet.processes import HOST, Process, free_ports
-from sidecar.runtime.config.traffic import Address
+from sidecar.runtime.config.sections import Address
 from tests.support.paths import ROOT
 from tests.system.clients.entry import Row
 from tests.system.clients.environments import NO_TELEMETRY, output_of
