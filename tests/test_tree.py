@@ -72,6 +72,7 @@ TESTED_ELSEWHERE = {
     "sidecar/cli/options/service_option.py": "tests/cli/epoch/test_entries.py",
     "sidecar/core/request/field_values.py": "tests/core/decision/test_invocations.py",
     "sidecar/core/request/invocation.py": "tests/core/decision/test_invocations.py",
+    "sidecar/gate/status/port.py": "tests/runtime/process/test_start.py, as a process",
     "sidecar/cli/epoch": "tests/cli/epoch, as a command",
     "sidecar/explain/exchange_advice.py": "tests/cli/explain/test_commands.py, as a command",
     "sidecar/explain/incidents": "tests/explain/test_catalog.py, and the drills",

@@ -42,7 +42,7 @@ def test_each_annotation_of_the_gate_is_listed():
     pattern = r'^(?:\w+_)?ANNOTATION = "(.+?)"|\.annotations \+?= \(\("(.+?)"'
     names = {
         constant or literal
-        for folder in ("audit", "core", "ext_authz", "proxy")
+        for folder in ("audit", "core", "gate")
         for path in (ROOT / "sidecar" / folder).rglob("*.py")
         for constant, literal in re.findall(pattern, path.read_text(), re.MULTILINE)
     }

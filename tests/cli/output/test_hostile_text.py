@@ -17,9 +17,11 @@ from tests.support.valkey import ValkeyServer
 
 pytestmark = pytest.mark.campaign
 
-COMMANDS = ROOT / "sidecar" / "cli"
-PRINTERS = {"output/console.py", "output/questions.py"}
-PROGRAMS = {"local_fleet/upstream.py"}  # talks to the process that starts it, not to people
+PACKAGE = ROOT / "sidecar"
+# What commands are made of. They print through `terminal.py`.
+COMMAND_FOLDERS = ("cli", "deployment", "kubernetes/checks", "kubernetes/intercept", "policy")
+PRINTERS = {"cli/output/questions.py"}
+PROGRAMS = {"deployment/local_fleet/upstream.py"}  # talks to the process that starts it
 
 DOCUMENTS = {"policy fmt"}  # a pipe gets the exact bytes of the file
 
@@ -250,8 +252,9 @@ def raw_prints(source):
 def test_commands_print_through_the_console_alone():
     found = [
         f"{path.relative_to(ROOT)}:{line}"
-        for path in sorted(COMMANDS.rglob("*.py"))
-        if path.relative_to(COMMANDS).as_posix() not in PRINTERS | PROGRAMS
+        for folder in COMMAND_FOLDERS
+        for path in sorted((PACKAGE / folder).rglob("*.py"))
+        if path.relative_to(PACKAGE).as_posix() not in PRINTERS | PROGRAMS
         for line in raw_prints(path.read_text())
     ]
     assert not found, "print with sidecar.terminal instead"

@@ -218,7 +218,7 @@ async def test_a_changed_configuration(world: World) -> None:
 @pytest.mark.parametrize("code", ["EG401", "EG404"])
 @pytest.mark.sidecar(integrity={"maxAge": "5s", **integrity.OFTEN})
 async def test_code_that_changes_or_cannot_be_read(world: World, package: Path, code: str) -> None:
-    module = package / "integrity" / "file_digests.py"
+    module = package / "gate/integrity/file_digests.py"
     module.write_text(module.read_text() + integrity.HANGS)
     await world.open()
     integrity.demand(world, code_sha256=((await integrity.measured(world))["code_sha256"],))

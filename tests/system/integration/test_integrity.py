@@ -233,7 +233,7 @@ def stamp(path):
 @pytest.mark.sidecar(integrity={"maxAge": "5s", "period": "1s"})
 async def test_a_hanging_file_system_closes_the_gate(world: World, package: Path) -> None:
     """A network file system behaves like this while its server is down: each read waits."""
-    module, away = package / "integrity" / "file_digests.py", package.parent / "server-is-away"
+    module, away = package / "gate/integrity/file_digests.py", package.parent / "server-is-away"
     module.write_text(module.read_text() + HANGS)
     away.touch()
     demand(world, image_digests=("sha256:one",))

@@ -20,6 +20,7 @@ PUBLIC = {
     "authority/evidence": "signed objects, which the governance log publishes",
     "cli/cluster/first_epoch.py": "inside a temporary folder",
     "cli/completion.py": "a script for the shell",
+    "cli/demo.py": "the files of a fleet that exists for one demo",
     "deployment/conformance": "the files of a fleet that exists for one check",
     "deployment/demo": "the files of a fleet that exists for one demo",
     "cli/epoch/issuance.py": "a signed epoch",
