@@ -6,7 +6,7 @@ first digit of the code groups the reasons: 1 to 8 are the eight validations in
 the upstream is at fault.
 
 The columns are code, slug, title, HTTP status of the sidecar's own response, and whether a client
-can retry the same request. `explain/advice.py` has a longer text for each code.
+can retry the same request. `explain/advice.yaml` has a longer text for each code.
 """
 
 from enum import Enum

@@ -4,22 +4,18 @@
 """
 
 import functools
-import importlib
-import pkgutil
 
 from sidecar.core.reason import BY_CODE, Reason
-from sidecar.explain import incidents as incident_modules
 from sidecar.explain.advice import ADVICE
 from sidecar.explain.alerts import ALERTS
-from sidecar.explain.runbook import Runbook, Step
+from sidecar.explain.data_files import FOLDER
+from sidecar.explain.runbook import Runbook, Step, read_runbooks
 
 
 @functools.cache
 def incidents() -> tuple[Runbook, ...]:
-    """Return the runbooks of all modules in `incidents/`, sorted by name."""
-    found: list[Runbook] = []
-    for module in pkgutil.iter_modules(incident_modules.__path__):
-        found += importlib.import_module(f"{incident_modules.__name__}.{module.name}").INCIDENTS
+    """Return the runbooks of all files in `incidents/`, sorted by name."""
+    found = [one for path in FOLDER.glob("incidents/*.yaml") for one in read_runbooks(path)]
     return tuple(sorted(found, key=lambda runbook: runbook.name))
 
 

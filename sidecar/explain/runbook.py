@@ -1,4 +1,4 @@
-"""What a runbook consists of.
+"""What a runbook consists of, and how it is read from YAML.
 
 The commands of a runbook are lines for a POSIX shell, in a folder that has a context
 (`.epochgate`). A value that only the operator knows is a shell variable in double quotes, such as
@@ -8,6 +8,9 @@ and then run the commands unchanged.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from pathlib import Path
+
+from sidecar.explain.data_files import load
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,3 +58,13 @@ class Runbook:
     def commands(self) -> list[str]:
         """The commands of all steps, in their order."""
         return [step.command for step in self.steps if step.command]
+
+
+def read_runbooks(path: Path) -> tuple[Runbook, ...]:
+    """Return the runbooks of a file. Its keys are the attributes of `Runbook` and `Step`."""
+    runbooks = []
+    for entry in load(path):
+        steps = tuple(Step(**step) for step in entry.pop("steps"))
+        alerts, reasons = tuple(entry.pop("alerts", ())), tuple(entry.pop("reasons", ()))
+        runbooks.append(Runbook(**entry, steps=steps, alerts=alerts, reasons=reasons))
+    return tuple(runbooks)

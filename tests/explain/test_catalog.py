@@ -1,18 +1,18 @@
 """Each runbook is complete, and names only alerts, reason codes and commands that exist."""
 
-import importlib
 import re
 import subprocess
-import sys
 
+import msgspec
 import pytest
 
 from sidecar.core.reason import BY_CODE, Reason
-from sidecar.explain import catalog, incidents
+from sidecar.explain import catalog
 from sidecar.explain.alerts import ALERTS
-from sidecar.explain.runbook import Runbook, Step
+from sidecar.explain.runbook import Runbook, Step, read_runbooks
 from tests.test_docs import unknown_words
 
+PLANTED = "- {name: planted-fault, title: t, symptoms: s, cause: c, steps: [{text: Look.}]}"
 WRITTEN = [*ALERTS, *catalog.incidents()]
 each_runbook = pytest.mark.parametrize("runbook", WRITTEN, ids=lambda runbook: runbook.name)
 
@@ -52,15 +52,24 @@ def test_the_commands_of_a_runbook_are_valid_and_their_options_exist(runbook):
     assert {line: bad for line in lines if (bad := unknown_words(line))} == {}
 
 
-def test_a_new_module_is_found_without_a_list(tmp_path, monkeypatch):
-    (tmp_path / "planted.py").write_text(
-        "from sidecar.explain.runbook import Runbook\n"
-        "INCIDENTS = (Runbook('planted-fault', 't', 's', 'c', ()),)"
-    )
-    monkeypatch.setattr(incidents, "__path__", [str(tmp_path)])
-    importlib.invalidate_caches()
-    assert [runbook.name for runbook in catalog.incidents.__wrapped__()] == ["planted-fault"]
-    del sys.modules[f"{incidents.__name__}.planted"]
+@each_runbook
+def test_yaml_has_read_each_value_of_a_runbook_with_its_type(runbook):
+    assert msgspec.convert(msgspec.to_builtins(runbook), Runbook) == runbook
+
+
+def test_a_new_file_is_found_without_a_list(tmp_path, monkeypatch):
+    (tmp_path / "incidents").mkdir()
+    (tmp_path / "incidents/planted.yaml").write_text(PLANTED)
+    monkeypatch.setattr(catalog, "FOLDER", tmp_path)
+    planted = Runbook("planted-fault", "t", "s", "c", (Step("Look."),))
+    assert catalog.incidents.__wrapped__() == (planted,)
+
+
+@pytest.mark.parametrize("key", ["text", "cause"])
+def test_an_unknown_key_is_refused(tmp_path, key):
+    (tmp_path / "planted.yaml").write_text(PLANTED.replace(key, f"remark: x, {key}"))
+    with pytest.raises(TypeError, match="remark"):
+        read_runbooks(tmp_path / "planted.yaml")
 
 
 def test_an_incident_and_what_leads_to_it_refer_to_each_other():

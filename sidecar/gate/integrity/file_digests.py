@@ -12,9 +12,9 @@ r"""Digests of files and folders that anyone can verify with standard tools.
 
       find -L . -name '..?*' -prune -o -type f -printf '%P\n' | (as above)
 
-* The sidecar's own code: like a folder, with the `*.py` and `*.so` files of the installed package
-  `sidecar` only. A compiled build has one more library beside the package, which is listed as
-  `../<its name>`. The digest does not depend on the location, dates, owners or `__pycache__`.
+* The sidecar's own code: like a folder, with the `*.py`, `*.so` and `*.yaml` files of the installed
+  package `sidecar` only. A compiled build has one more library beside the package, which is listed
+  as `../<its name>`. The digest does not depend on the location, dates, owners or `__pycache__`.
 
 Rules:
 
@@ -40,7 +40,7 @@ import sidecar
 
 SLICE_BYTES = 1024 * 1024
 FILES_MAX = 10_000  # in one folder, because all files are listed every few seconds
-CODE = (".py", ".so")
+CODE = (".py", ".so", ".yaml")
 INSTALLED = Path(sidecar.__file__).parent
 SINGLE_FILE = ""  # relative path of a file that is measured without its folder
 VOLUME_LINK = "..data"  # link to the current files of a ConfigMap or Secret

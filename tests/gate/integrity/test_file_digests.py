@@ -292,12 +292,12 @@ def test_a_folder_with_too_many_files_has_no_digest(
 
 def test_the_code_consists_of_all_modules_of_the_package() -> None:
     package = Path(sidecar.__file__).parent
-    wanted = "find . \\( -name '*.py' -o -name '*.so' \\) -type f -printf '%P\\n'"
+    wanted = "find . \\( -name '*.py' -o -name '*.so' -o -name '*.yaml' \\) -type f -printf '%P\\n'"
     expected = shell(f"{wanted} | {SUMMED}", package)
     found = {
         name: seen for name, seen in file_digests.code_tree().stamps().items() if name[:3] != "../"
     }
-    assert "core/decision/gate.py" in found
+    assert {"core/decision/gate.py", "explain/advice.yaml"} <= found.keys()
     digests = {
         name: digest_file(package / name, seen, lambda _: None) for name, seen in found.items()
     }
