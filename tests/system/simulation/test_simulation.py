@@ -230,7 +230,11 @@ def test_the_seed_with_clocks_corrected_during_an_outage_of_the_authority_passes
     assert outcome.violation is None, command.report(outcome)
 
 
-@pytest.mark.parametrize("seed", [1862524478, 1862524480], ids=["full hash", "clock set back"])
+@pytest.mark.parametrize(
+    "seed",
+    [1862524478, 1862524480, 1862525491],
+    ids=["full hash", "clock set back", "junk in hash"],
+)
 def test_the_seeds_in_which_the_row_of_a_pod_is_rightly_late_pass(seed) -> None:
     outcome = run(seed)
     assert outcome.violation is None, command.report(outcome)

@@ -40,6 +40,8 @@ from tests.system.simulation.scenario import Scenario
 from tests.system.simulation.truth import Truth
 from tests.system.simulation.world import World
 
+# With junk in the hash, a search takes three batches; on a slow peer, one in every second read.
+HASH_SEARCH_READS = 6
 BEATS = 3
 REPORT_MS = 30_000  # from one report to the next, at most, by design
 LACK_SEEN_MS = 3_500  # a sidecar that needs no proofs reads them only this often
@@ -94,9 +96,10 @@ class Isolation:
         self, authority: SimulatedAuthority, sidecar: SimulatedSidecar
     ) -> None:
         """F1: a sidecar that is neither in the tree nor named has not lived for three beats."""
-        if len(authority.signed_ns) <= BEATS:
+        beats = BEATS + (HASH_SEARCH_READS if self._hostile.has_filled_hash else 0)
+        if len(authority.signed_ns) <= beats:
             return
-        lived_ns = self._world.now_ns - authority.signed_ns[-BEATS - 1]
+        lived_ns = self._world.now_ns - authority.signed_ns[-beats - 1]
         if self._promise.has_evicted(lived_ns + self._repeat_ns):
             return
         if self._promise.is_heard(sidecar, authority, lived_ns):
