@@ -39,6 +39,7 @@ EXCEPTIONS = {
     "cli/init/programs.py": _SHIPPED,
     "deployment/local_fleet": _OWN_FLEET,
     "policy/formatter": _CHECKED,
+    "deployment/scaffold/models/route_text.py": _SHIPPED,
     "cli/up/audit_pruning.py": _OWN_FLEET,
     "console/lineage/indexer.py": "reads one line from the process that has started it",
     "console/proofs/viewer.py": _SHIPPED,
