@@ -34,7 +34,9 @@ def test_operands_that_do_not_fit_have_no_result() -> None:
 
 def test_every_name_and_its_type_is_documented() -> None:
     rows = re.findall(
-        r"^\| `([A-Za-z.]+)` \| ([a-z(), ]+) \|", DOCUMENT.read_text("utf-8"), re.MULTILINE
+        r"^\| `([a-z][A-Za-z.]*[a-z])` \| ([a-z(), ]+) \|",
+        DOCUMENT.read_text("utf-8"),
+        re.MULTILINE,
     )
     assert dict(rows) == {name: str(kind) for name, kind in DECLARED.items()}
 
