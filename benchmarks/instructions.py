@@ -19,8 +19,11 @@ from tests.campaigns.upgrade.releases import CURRENT, FIRST, released
 
 FEW, MANY = 200, 1200
 KINDS = ("permit", "deny")
-# Names in `request_path.py`, and what releases without the folder `core/decision` call them.
-FORMER_NAMES = {"sidecar.core.decision.gate": "sidecar.core.gate", ".unsequenced": ".fresh"}
+# A folder -> names in `request_path.py`, and what releases without this folder call them.
+FORMER_NAMES = {
+    "core/decision": {"sidecar.core.decision.gate": "sidecar.core.gate", ".unsequenced": ".fresh"},
+    "gate": {".gate.proxy": ".proxy", ".runtime.config": ".config", ".runtime.host": ""},
+}
 
 
 def count(release, module, *arguments):
@@ -45,9 +48,10 @@ def main():
         before = released(commit, Path(scratch), "sidecar", "benchmarks")
         driver = Path(request_path.__file__)
         text = driver.read_text()
-        if not (before.folder / "sidecar/core/decision").exists():
-            for name, former in FORMER_NAMES.items():
-                text = text.replace(name, former)
+        for folder, names in FORMER_NAMES.items():
+            if not (before.folder / "sidecar" / folder).exists():
+                for name, former in names.items():
+                    text = text.replace(name, former)
         (before.folder / "benchmarks" / driver.name).write_text(text)
         runs = [(one, kind, n) for kind in KINDS for one in (CURRENT, before) for n in (FEW, MANY)]
         print(f"{len(runs)} runs of about half a minute each", file=sys.stderr)

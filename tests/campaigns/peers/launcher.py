@@ -2,8 +2,8 @@
 
     python -P tests/campaigns/peers/launcher.py run sidecar --config FILE
 
-NAMES=FILE   a JSON file, read for each look-up: name -> addresses, "hang" or "fail" TURNS=FILE
-use asyncio's event loop, and write the CPU time of its longest turn to this file
+NAMES=FILE   a JSON file, read for each look-up: name -> addresses, "hang" or "fail"
+TURNS=FILE   use asyncio's event loop, and write the CPU time of its longest turn to this file
 """
 
 import asyncio

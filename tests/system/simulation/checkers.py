@@ -8,28 +8,28 @@ Invariants of sockets, files and processes are tested elsewhere:
 I1 I2 I3 I4 I5 S1 S4 S5 S8 S9 L1   here; S2 is I2 with I5, S3 is I3
 I6  a record names the lease       tests/audit/write/test_recorder.py
 I7  no request without its record  tests/campaigns/late/test_late.py,
-tests/gate/proxy/test_outcome_records.py
+                                   tests/gate/proxy/test_outcome_records.py
 I8  records follow one another     tests/audit/format/test_hash_chain.py
 I9  checkpoints only go forward    tests/audit/format/test_checkpoints.py, test_recovery.py,
-test_reader.py
+                                   test_reader.py
 I10 nothing written once closed    tests/gate/proxy/test_exchange.py,
-tests/campaigns/late/test_late.py
+                                   tests/campaigns/late/test_late.py
 I11 equivocation closes            S5 here
 I12 what may open a closed gate    here, for halts and latches
 I13 memory of a connection         tests/gate/proxy/test_downstream.py, tests/system/hostile
 I14 tasks end with a connection    tests/gate/proxy/test_connection_limit.py, test_shell.py
 I15 one outcome for each request   tests/audit/read/test_outcomes.py,
-tests/gate/proxy/test_outcome_records.py
+                                   tests/gate/proxy/test_outcome_records.py
 I16 clean connections only         tests/gate/proxy/upstream/test_connection.py
 I17 our headers reach the service  tests/system/http (hop-by-hop and reserved fields)
 I18 counters agree with records    tests/gate/test_run.py
 I19 one signature for each number  A1 and A6 here
 I20 incoherent clocks close        fresh.py; also I2 wants both clocks, S1 holds while one is sound
 S6  each decision once             tests/audit/read/test_outcomes.py,
-tests/campaigns/late/test_late.py
+                                   tests/campaigns/late/test_late.py
 S7  checkpoints and proofs         tests/core/log, tests/audit/read/test_verifier.py
 S8  (journal, store)               also tests/core/peers/test_high_water_marks.py, test_issued.py,
-tests/audit
+                                   tests/audit
 
 False denials are counted in `promise.py`, because some are unavoidable.
 """
