@@ -29,7 +29,6 @@ from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.issuer.reading import fleet_reader
 from sidecar.core.issuer.reading.pod_reads import POSTPONED_READS
 from sidecar.core.lease.quorum import PeerId
-from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError, PeerFault
@@ -328,9 +327,3 @@ def rows(
         row = describe(member, age_ms, estimate_report_age_ms(member, now), state, reasons)
         found.append({**row, "included": member.name in covered})
     return found
-
-
-def members_in_roster(members: Sequence[Member], current: Epoch | None) -> list[Member]:
-    """Return the members that the epoch's roster lists, or all if it has no roster."""
-    roster = frozenset(() if current is None else current.predicate.scope.instances)
-    return [member for member in members if not roster or member.key_id in roster]

@@ -5,7 +5,6 @@ import pytest
 from sidecar.authority import fleet
 from sidecar.authority.fleet import FleetReader
 from sidecar.core.issuer.fleet import Fleet
-from sidecar.core.objects.epoch import Scope
 from sidecar.core.objects.trust import Mark
 from sidecar.core.peers import redis_keys
 from sidecar.runtime.host import clock
@@ -48,16 +47,6 @@ def test_a_sidecar_is_not_silent_because_the_authority_reads_rarely() -> None:
     update(rarely, [[builders.report_bytes(1, seq=2)]], builders.now(5000))
     states = [fleet.rows(rarely, (), builders.now(ms))[0]["state"] for ms in (11_000, 11_001)]
     assert states == ["starting", "silent"]
-
-
-def test_a_roster_selects_its_members() -> None:
-    trust = builders.make_trust()
-    members = known().members
-    for keys, count in (((), 1), ((builders.instance_key(1).key_id,), 1), (("0" * 64,), 0)):
-        scope = Scope(services=(), regions=(), tenants=(), instances=keys)
-        made = builders.make_epoch(trust, scope=scope)
-        assert len(fleet.members_in_roster(members, made)) == count
-    assert fleet.members_in_roster(members, None) == members
 
 
 @pytest.mark.redis

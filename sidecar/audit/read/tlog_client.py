@@ -9,13 +9,11 @@ Source: C2SP tlog-tiles v1.0.0; tlog-checkpoint v1.0.0; RFC 6962 section 2.1.
 import gzip
 import io
 import zlib
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator
 
-from sidecar.audit.format import checkpoints
 from sidecar.audit.format.hash_chain import HashChain
-from sidecar.core.log import checkpoint, merkle, note, record, tiles
+from sidecar.core.log import checkpoint, merkle, record, tiles
 from sidecar.core.log.checkpoint import Checkpoint
-from sidecar.core.log.note import NoteKey
 from sidecar.core.log.record import Record
 from sidecar.core.log.tiles import ENTRIES, WIDTH, Tiler
 from sidecar.core.reason import ProtocolError, Reason
@@ -66,24 +64,6 @@ def cut_full_tile(path: str, full: bytes) -> bytes:
     if tile.level == ENTRIES:
         return tiles.bundle(tiles.unbundle(full)[: tile.width])
     return full[: tile.width * checkpoint.ROOT_BYTES]
-
-
-def verify_checkpoint(raw: bytes, keys: Mapping[str, NoteKey]) -> Checkpoint:
-    """Return a verified checkpoint.
-
-    Args:
-        raw: Untrusted checkpoint.
-        keys: Trusted keys by the name of their log.
-
-    Raises:
-        ProtocolError: KEY_UNKNOWN if there is no key for the log; otherwise the checkpoint is
-            invalid.
-    """
-    origin = checkpoint.parse(note.unverified_text(raw)).origin
-    key = keys.get(origin)
-    if key is None:
-        raise ProtocolError(Reason.KEY_UNKNOWN, f"no key is known for the log {origin}")
-    return checkpoints.verify(raw, key)
 
 
 def read_records(

@@ -6,7 +6,7 @@ A handler raises `ApiError`, and the server answers `{"error": "a sentence"}` wi
 import base64
 import json
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 
 from aiohttp import web
 
@@ -75,16 +75,6 @@ def integer_parameter(
     if text and not low <= int(text) <= high:
         raise ApiError(400, f"The parameter {name} must be {form}.")
     return int(text) if text else None
-
-
-def word_parameter(request: web.Request, name: str, words: Collection[str]) -> str:
-    """Return a parameter that must be one of some words, or "" if it is missing.
-
-    Raises:
-        ApiError: The value is another word.
-    """
-    pattern = "|".join(map(re.escape, words))
-    return text_parameter(request, name, pattern, f"one of {', '.join(words)}")
 
 
 def _dump(value: object) -> str:

@@ -62,10 +62,6 @@ class Events:
         """Add a topic before `run` is called."""
         self._feeds[topic.name] = _Feed(topic)
 
-    def has_listeners(self, name: str) -> bool:
-        """Return whether somebody listens to a topic, or waits for its value."""
-        return bool(self._feeds[name].listeners)
-
     def refresh(self, *names: str) -> None:
         """Calculate these topics (default: all) now, if somebody listens."""
         for name in names or self._feeds:

@@ -13,8 +13,6 @@ Source: RFC 6962 section 2.1.
 """
 
 import re
-from collections.abc import Sequence
-from dataclasses import dataclass
 
 from sidecar.core.log import merkle
 
@@ -30,34 +28,10 @@ GROUP_LEAVES = 1 << GROUP_LEVELS
 _INDEX = re.compile(rb"0|[1-9][0-9]{0,8}")
 
 
-@dataclass(frozen=True, slots=True)
-class NonceEntry:
-    """A nonce entry. Nothing in it is verified.
-
-    Attributes:
-        report_hint: The first 16 letters of the digest of the instance's newest report, in hex.
-        nonce: 16 bytes.
-    """
-
-    report_hint: str
-    nonce: bytes
-
-    def names(self, report_sha256: str) -> bool:
-        """Return whether the entry names the report with this digest."""
-        return report_sha256.startswith(self.report_hint)
-
-
 def encode_entry(report_sha256: str, nonce: bytes) -> bytes:
     """Return the nonce entry for the digest of a report, in hex, and 16 new random bytes."""
     assert len(nonce) == NONCE_BYTES, "a shorter nonce could be guessed"
     return bytes.fromhex(report_sha256)[:HINT_BYTES] + nonce
-
-
-def parse_entry(raw: bytes) -> NonceEntry | None:
-    """Return a nonce entry, or None if the bytes have another length."""
-    if len(raw) != ENTRY_BYTES:
-        return None
-    return NonceEntry(raw[:HINT_BYTES].hex(), raw[HINT_BYTES:])
 
 
 def leaf_hash(report_sha256: str, nonce: bytes) -> bytes:
@@ -83,17 +57,6 @@ def group_number(index: int) -> int:
 def group_count(size: int) -> int:
     """Return the number of groups of a tree with so many leaves."""
     return (size + GROUP_LEAVES - 1) >> GROUP_LEVELS
-
-
-def encode_group(tree: Sequence[Sequence[bytes]], number: int) -> bytes:
-    """Return one group of a tree.
-
-    Args:
-        tree: The result of `merkle.levels`.
-        number: Number of the group, below `group_count`.
-    """
-    leaves = tree[0][number * GROUP_LEAVES : (number + 1) * GROUP_LEAVES]
-    return b"".join((*leaves, *merkle.audit_path(tree[GROUP_LEVELS:], number)))
 
 
 def open_group(raw: bytes, number: int, size: int, root: str) -> tuple[bytes, ...]:

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
+from sidecar.audit.format import checkpoints
 from sidecar.audit.read import prover, tlog_client
 from sidecar.core.log import merkle
-from sidecar.core.log.note import NoteKey
-from sidecar.core.reason import ProtocolError, Reason
-from tests.audit.journals import KEY, ORIGIN, make_journal
+from sidecar.core.reason import ProtocolError
+from tests.audit.journals import KEY, make_journal
 
 COUNT = 259
 
@@ -25,7 +25,7 @@ def test_all_records_and_the_requested_roots_are_returned(
     copy: tuple[Path, list[bytes]],
 ) -> None:
     folder, lines = copy
-    over = tlog_client.verify_checkpoint((folder / "checkpoint").read_bytes(), {ORIGIN: KEY})
+    over = checkpoints.verify((folder / "checkpoint").read_bytes(), KEY)
     roots: dict[int, str] = {}
     found = list(
         tlog_client.read_records(
@@ -43,16 +43,6 @@ def test_all_records_and_the_requested_roots_are_returned(
 
 def test_a_bundle_of_another_length_is_refused(copy: tuple[Path, list[bytes]]) -> None:
     folder, _ = copy
-    over = tlog_client.verify_checkpoint((folder / "checkpoint").read_bytes(), {ORIGIN: KEY})
+    over = checkpoints.verify((folder / "checkpoint").read_bytes(), KEY)
     with pytest.raises(ProtocolError, match=r"tile/entries/000: 0 entries, not 256"):
         list(tlog_client.read_records(lambda _: b"", over, {}))
-
-
-def test_a_checkpoint_is_only_valid_under_the_key_of_its_log(
-    copy: tuple[Path, list[bytes]],
-) -> None:
-    raw = (copy[0] / "checkpoint").read_bytes()
-    other = NoteKey("epochgate/test/other", KEY.public)
-    with pytest.raises(ProtocolError) as caught:
-        tlog_client.verify_checkpoint(raw, {other.name: other})
-    assert caught.value.reason is Reason.KEY_UNKNOWN

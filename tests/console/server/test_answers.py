@@ -5,7 +5,7 @@ import json
 import pytest
 from aiohttp.test_utils import make_mocked_request
 
-from sidecar.console.server.answers import ApiError, encode, integer_parameter, word_parameter
+from sidecar.console.server.answers import ApiError, encode, integer_parameter
 
 
 @pytest.mark.parametrize("number", [2**53, -(2**53), 2**64])
@@ -22,8 +22,5 @@ def test_anything_but_a_whole_number_in_range_is_refused(text):
 
 
 def test_valid_and_missing_parameters_are_returned():
-    request = make_mocked_request("GET", "/?n=0&word=b&other=ab")
+    request = make_mocked_request("GET", "/?n=0")
     assert (integer_parameter(request, "n"), integer_parameter(request, "m")) == (0, None)
-    assert word_parameter(request, "word", ("a", "b")) == "b"
-    with pytest.raises(ApiError, match="one of a, b"):
-        word_parameter(request, "other", ("a", "b"))

@@ -79,7 +79,7 @@ async def test_streams_are_limited_and_a_closed_one_makes_room(monkeypatch):
                 await opened.enter_async_context(served.client.get(STREAM))
             assert await served.status(STREAM) == 429
             assert await served.metric(OPEN) == 3
-        await until(lambda: not served.context.events.has_listeners("n"))
+        await until(lambda: not served.context.events._feeds["n"].listeners)
         assert await served.metric(OPEN) == 0
 
 
@@ -90,7 +90,7 @@ async def test_a_client_that_does_not_read_loses_its_stream(monkeypatch):
     request = f"GET {STREAM} HTTP/1.1\r\nHost: localhost\r\n\r\n"
     async with serve(number) as served, served.raw(request):
         await until(lambda: number.calculations)
-        await until(lambda: not served.context.events.has_listeners("n"))
+        await until(lambda: not served.context.events._feeds["n"].listeners)
         assert await served.metric(OPEN) == 0
 
 

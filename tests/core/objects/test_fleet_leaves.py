@@ -6,6 +6,7 @@ import pytest
 
 from sidecar.core.log import merkle
 from sidecar.core.objects import fleet_leaves
+from tests.support.fleet_groups import encode_group
 
 DIGEST = bytes(range(32)).hex()
 NONCE = b"n" * 16
@@ -18,10 +19,6 @@ def make_tree(size: int) -> list[list[bytes]]:
 def test_an_entry_has_the_start_of_the_digest_and_the_nonce() -> None:
     raw = fleet_leaves.encode_entry(DIGEST, NONCE)
     assert raw == bytes(range(8)) + NONCE
-    entry = fleet_leaves.parse_entry(raw)
-    assert entry is not None
-    assert (entry.nonce, entry.names(DIGEST), entry.names("f" * 64)) == (NONCE, True, False)
-    assert fleet_leaves.parse_entry(raw[1:]) is fleet_leaves.parse_entry(raw + b"x") is None
 
 
 def test_a_leaf_covers_the_whole_digest_and_the_nonce() -> None:
@@ -39,14 +36,14 @@ def test_an_index_has_only_a_few_decimal_digits(raw: bytes) -> None:
 def test_the_groups_of_a_tree_hold_all_its_leaves(size: int) -> None:
     tree, found = make_tree(size), []
     for number in range(fleet_leaves.group_count(size)):
-        raw = fleet_leaves.encode_group(tree, number)
+        raw = encode_group(tree, number)
         found += fleet_leaves.open_group(raw, number, size, tree[-1][0].hex())
     assert found == tree[0]
 
 
 def test_a_changed_or_misplaced_group_has_no_leaves() -> None:
     tree = make_tree(100)
-    root, raw = tree[-1][0].hex(), fleet_leaves.encode_group(tree, 2)
+    root, raw = tree[-1][0].hex(), encode_group(tree, 2)
     changed = [raw[:at] + bytes(32) + raw[at + 32 :] for at in range(0, len(raw), 32)]
     for other in (*changed, b"", raw[:-1], raw[:-32], raw + bytes(32), raw * 1000):
         assert fleet_leaves.open_group(other, 2, 100, root) == ()

@@ -16,6 +16,7 @@ from sidecar.core.peers.fault import PeerFault
 from sidecar.core.peers.replies import BatchReply, LeftOut, Refusal, TooLong
 from tests.support import builders
 from tests.support.builders import DOMAIN
+from tests.support.fleet_groups import encode_group
 from tests.system.fuzz.objects import BEAT, TERMS, TRUST
 
 PEER = PeerId("a")
@@ -25,7 +26,7 @@ ENTRY = fleet_leaves.encode_entry("ab" * 32, b"n" * fleet_leaves.NONCE_BYTES)
 WHOLE_BEAT, SHORT_BEAT = builders.open_beat(BEAT, TRUST), short_beat.encode(BEAT)
 LEAVES = [merkle.leaf_hash(bytes([number])) for number in range(20)]
 TREE = merkle.levels(LEAVES)
-GROUPS = tuple(fleet_leaves.encode_group(TREE, number) for number in (0, 1))
+GROUPS = tuple(encode_group(TREE, number) for number in (0, 1))
 
 # An input of `check_reader` has one reply in each line. These words stand for special values.
 WORDS: dict[bytes, BatchReply] = {
@@ -51,9 +52,7 @@ REPLIES = (
 
 
 def check_pod_key(data: bytes) -> None:
-    """Check a nonce entry, the index of a leaf and the name of a key: each has one form."""
-    if (entry := fleet_leaves.parse_entry(data)) is not None:
-        assert fleet_leaves.encode_entry(entry.report_hint, entry.nonce) == data
+    """Check the index of a leaf and the name of a key: each has one form."""
     if (index := fleet_leaves.parse_index(data)) is not None:
         assert fleet_leaves.encode_index(index) == data
     if (key := pod_keys.parse_key(DOMAIN, data)) is not None:

@@ -83,7 +83,7 @@ class FleetTree:
 
     def groups(self) -> list[bytes]:
         """Return the groups that contain nonce leaves, from group 0 on."""
-        # The result is that of `fleet_leaves.encode_group`, but neighbours share their paths.
+        # A group is its leaves and the audit path above them. Neighbours share their paths.
         paths = [b""]
         for level in reversed(self.tree[fleet_leaves.GROUP_LEVELS : -1]):
             paths = [

@@ -13,6 +13,7 @@ from sidecar.core.peers import redis_keys
 from tests.core.follower.rig import FIRST, PEERS, TRUST, Rig, beat, last_round, of_type
 from tests.support import builders, covering
 from tests.support.builders import now
+from tests.support.fleet_groups import encode_group
 
 WHO = covering.identity()
 
@@ -62,10 +63,9 @@ class PodRig:
         """Return the report and the nonce under the keys of the pod on a peer."""
         keys, values = self.who.pod_keys("test", peer), self.peers[peer].values
         opened = report.open_report(values[keys.report], "test")
-        entry = fleet_leaves.parse_entry(values[keys.nonce])
-        assert entry is not None
-        assert entry.names(opened.sha256)
-        return opened, entry.nonce
+        nonce = values[keys.nonce][fleet_leaves.HINT_BYTES :]
+        assert values[keys.nonce] == fleet_leaves.encode_entry(opened.sha256, nonce)
+        return opened, nonce
 
     def leaf(self) -> bytes:
         """Return the leaf that an authority makes of what was written last."""
@@ -83,7 +83,7 @@ class PodRig:
         values = {
             redis_keys.beat_key("test", issuer): raw,
             self.index_field(): fleet_leaves.encode_index(index),
-            **{self.group_field(at): fleet_leaves.encode_group(tree, at) for at in range(3)},
+            **{self.group_field(at): encode_group(tree, at) for at in range(3)},
         }
         for peer in self.peers.values():
             peer.values |= values

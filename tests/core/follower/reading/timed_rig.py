@@ -18,6 +18,7 @@ from tests.core.follower.delivery.pod_rig import ISSUER, WHO, AccountPeer
 from tests.core.follower.rig import FIRST, FIRST_RAW, NEXT_RAW, PEERS, Rig, beat, make_objects
 from tests.support import builders, covering
 from tests.support.builders import now
+from tests.support.fleet_groups import encode_group
 
 HALTS = redis_keys.halts_key("test")
 WHOLE, SHORT = redis_keys.beat_key("test", ISSUER), redis_keys.short_beat_key("test", ISSUER)
@@ -128,7 +129,7 @@ class TimedRig:
         raw = beat(self.epoch, self.seq, self.ms, **fields)
         index = redis_keys.field_name(redis_keys.index_key("test", ISSUER), WHO.instance)
         group = redis_keys.field_name(redis_keys.leaves_key("test", ISSUER), "0")
-        values = {WHOLE: raw, index: b"0", group: fleet_leaves.encode_group(tree, 0)}
+        values = {WHOLE: raw, index: b"0", group: encode_group(tree, 0)}
         if self.writes_short:
             values[SHORT] = short_beat.encode(raw)
         for peer in self.peers.values():

@@ -8,6 +8,7 @@ from sidecar.core.peers import redis_keys
 from tests.core.issuer_pods import Pod, start_pods
 from tests.core.issuer_world import DOMAIN, KEY, PEERS, TRUST, Memory, World
 from tests.support import builders
+from tests.support.fleet_groups import encode_group
 
 
 def test_a_halted_pod_loses_its_leaf_and_only_the_last_one_moves() -> None:
@@ -63,7 +64,7 @@ def test_groups_are_those_that_the_format_defines() -> None:
         levels = merkle.levels([bytes([number]) * 32 for number in range(size)])
         tree = FleetTree((), levels, None, [b""] * size, {}, 0)
         numbers = range(fleet_leaves.group_count(size))
-        assert tree.groups() == [fleet_leaves.encode_group(levels, number) for number in numbers]
+        assert tree.groups() == [encode_group(levels, number) for number in numbers]
 
 
 def test_the_count_of_diverged_pods_follows_their_reports_and_their_end() -> None:
