@@ -147,7 +147,7 @@ def decide(snapshot: Snapshot, head: RequestHead, now: Now) -> Decision:
 def deny_unrouted(snapshot: Snapshot, head: RequestHead) -> Denial:
     """Return the denial of a request whose path no route takes."""
     problem = of_unrouted_path(snapshot.routes, head.path)
-    return Denial(Reason.ROUTE_UNKNOWN, snapshot, None, None, problem)
+    return Denial(Reason.ROUTE_UNKNOWN, snapshot, problem=problem)
 
 
 def runs_of(snapshot: Snapshot, route: Route, head: RequestHead, now: Now) -> Runs | None:
@@ -177,12 +177,12 @@ def check_partial_halts(
         if found is None:
             parent_decision = _check_parent(snapshot, route, head)
             return (
-                Permit(snapshot, route, None, Reason.POLICY_DENY)
+                Permit(snapshot, route, rule=None, observed=Reason.POLICY_DENY)
                 if parent_decision is None
                 else parent_decision
             )
     verdict = PolicyVerdict(found.reason, message=found.message) if found.message else None
-    return Denial(found.reason, snapshot, None, verdict)
+    return Denial(found.reason, snapshot, verdict=verdict)
 
 
 def _decide_in_full(
@@ -196,7 +196,7 @@ def _decide_in_full(
     if parent_decision is not None:
         return parent_decision
     if snapshot.policy.sources.has_conflict(head, snapshot.routes.model_header):
-        return _deny_or_observe(snapshot, route, None, head, TWO_MODELS)
+        return _deny_or_observe(snapshot, route, rule=None, head=head, verdict=TWO_MODELS)
     if snapshot.policy.has_expressions or head.is_websocket:
         return _evaluate_policy(snapshot, route, head, now)
     rule = snapshot.policy.match(head)
@@ -217,7 +217,7 @@ def _check_parent(snapshot: Snapshot, route: Route, head: RequestHead) -> Permit
         return None
     is_policy_requirement = reason is Reason.PARENT_DENIED and not snapshot.parent_required
     if is_policy_requirement and is_observe_mode(snapshot):
-        return Permit(snapshot, route, None, reason)
+        return Permit(snapshot, route, rule=None, observed=reason)
     return Denial(reason, snapshot)
 
 

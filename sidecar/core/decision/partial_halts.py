@@ -101,7 +101,7 @@ class PartialHalts:
         if runs is None and sources.runs_models and (self.models or self.served_models is not None):
             found = self._check_models(sources, table.model_header, route.models, head)
         if found is None and runs is None and (self.tools or self.served_tools is not None):
-            found = self._check_tools(sources.resolve(head, None))
+            found = self._check_tools(sources.resolve(head, header=None))
         if found is None and (self.tenants or self.served_tenants is not None):
             name = table.tenant_header
             found = self._check_tenant(None if name is None else single_value(head.headers, name))

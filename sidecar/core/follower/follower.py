@@ -197,11 +197,11 @@ class Follower:
 
     def _latch(self, conflict: ev.Conflict) -> list[ev.Command]:
         is_new = self._state.latch(conflict)
-        return [conflict, *self._publish(), *self._store_state(None)] if is_new else []
+        return [conflict, *self._publish(), *self._store_state()] if is_new else []
 
     def _add_orders(self, orders: Sequence[Order]) -> list[ev.Command]:
         has_new = self._state.add_orders(orders)
-        return [*self._publish(), *self._store_state(None)] if has_new else []
+        return [*self._publish(), *self._store_state()] if has_new else []
 
     def _store_next_trust(self, successor: Trust) -> list[ev.Command]:
         """Store a newer trust document before it is used (rule 3)."""
@@ -212,7 +212,7 @@ class Follower:
             return []
         self._state.successor = successor
         self._state.dirty = True
-        return self._store_state(None)
+        return self._store_state()
 
     def _adopt_trust(self) -> list[ev.Command]:
         before, after = self._trust, self._state.adopt_successor()
@@ -305,7 +305,7 @@ class Follower:
             commands += self._lifecycle.failed(now, ended.sorted_unmet)
         self._take_earlier_keys()
         if self._state.dirty:
-            commands += self._store_state(None)
+            commands += self._store_state()
         commands.append(self._reply_evaluator.summary(ended, outcome, ended.spent_ms(now)))
         commands.append(self._pace.finish_round(ended, now, is_held=bool(self._beat_holds.current)))
         return commands
@@ -354,7 +354,7 @@ class Follower:
     def _hurry(self) -> list[ev.Command]:
         return [*self._pace.hurry(self._round, self._now)]
 
-    def _store_state(self, grant: LeaseGrant | None) -> list[ev.Command]:
+    def _store_state(self, grant: LeaseGrant | None = None) -> list[ev.Command]:
         if self._pending_store is not None:
             return []  # `_on_stored` stores what has changed meanwhile
         adopts_trust = self._state.successor is not None
@@ -387,7 +387,7 @@ class Follower:
         if stored.adopts_trust:
             commands += self._adopt_trust()
         if self._state.dirty:
-            commands += self._store_state(None)
+            commands += self._store_state()
         return commands
 
     def _publish_lease(self, grant: LeaseGrant, now: Now) -> list[ev.Command]:

@@ -129,7 +129,7 @@ class Reporter:
 
     def has_news(self, content: ReportContent, now: Now) -> bool:
         """Return whether a round should start at once, because it would report a change."""
-        return self._is_urgent(report_content.summarize(content, None, now).major, now)
+        return self._is_urgent(report_content.summarize(content, delivery=None, now=now).major, now)
 
     def _is_urgent(self, major: object, now: Now) -> bool:
         if self.writer.needs_whole_reports:

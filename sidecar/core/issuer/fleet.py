@@ -320,7 +320,7 @@ class Fleet:
                 self._forget(self.departures.paused.pop(new.key_id, None))
                 return False
             displaced = self._remove(key_id)
-            self._leave_out(displaced, None, now)
+            self._leave_out(displaced, peer=None, now=now)
             self._forget(displaced)
         self._places.add(new.report, in_hash=in_hash)
         return True
@@ -378,7 +378,7 @@ class Fleet:
         room = limit - len(self._members)
         self.forgotten += departures.end_pauses(now - self._age_max_ns, room)
         for member in list(departures.paused.values()):
-            if self._end_of(member) >= now and self._find_place(member, None, now):
+            if self._end_of(member) >= now and self._find_place(member, peer=None, now=now):
                 self._admit(member)
         for member in departures.forget(now - GONE_KEEPS * self._keep_ns, min(limit, GONE_MAX)):
             self.verifier.release(member.report)

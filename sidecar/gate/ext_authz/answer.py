@@ -102,5 +102,9 @@ def _by_name(lines: bytes) -> dict[bytes, bytes]:
 
 # The answer if even a denial cannot be made. It needs nothing that could fail at that time.
 LAST_RESORT = _denying(
-    Denial(Reason.INTERNAL_ERROR, CLOSED), UNKNOWN_CALLER, None, Now(BootNs(0), WallMs(0)), b""
+    Denial(Reason.INTERNAL_ERROR, CLOSED),
+    UNKNOWN_CALLER,
+    decision_id=None,
+    now=Now(BootNs(0), WallMs(0)),
+    lines=b"",
 )

@@ -187,7 +187,7 @@ class Check:
         reason, verdict = error.reason, None
         if isinstance(error, UnclearRequestError):
             verdict = PolicyVerdict(reason, message=error.detail)
-        self._refusal = Denial(reason, self._context.gate.snapshot, None, verdict)
+        self._refusal = Denial(reason, self._context.gate.snapshot, verdict=verdict)
         self._context.observer.on_malformed_request(reason)
 
     # Deciding.
@@ -254,7 +254,7 @@ class Check:
             return decision
         message = f"the model can't be determined: {missing}"
         verdict = PolicyVerdict(Reason.POLICY_DENY, message=message)
-        return Denial(Reason.POLICY_DENY, decision.snapshot, None, verdict)
+        return Denial(Reason.POLICY_DENY, decision.snapshot, verdict=verdict)
 
     def _has_whole_body(self, request: ParsedRequest) -> bool:
         if not self._body_bytes or request.length not in (None, self._body_bytes):

@@ -153,7 +153,7 @@ class FollowerDriver:
         """Let the follower handle an event, after all earlier ones."""
         self._events.append(event)
         if self._is_ready:
-            self._guard(None)
+            self._guard(first=None)
 
     def _guard(self, first: Callable[[], None] | None) -> None:
         """Call `first`, and handle all waiting events. An exception ends `run`."""

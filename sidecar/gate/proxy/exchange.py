@@ -207,7 +207,7 @@ class Exchange:
             self._deny(decision, now)
             return
         problem = context.pool.problem(_address_of(decision))
-        why = Denial(Reason.UPSTREAM_UNREACHABLE, context.gate.snapshot, None, None, problem)
+        why = Denial(Reason.UPSTREAM_UNREACHABLE, context.gate.snapshot, problem=problem)
         if self._decision is None and isinstance(decision, Permit):
             self._deny(why, now, "failed")
         else:
@@ -507,7 +507,7 @@ class Exchange:
         snapshot, path = context.gate.snapshot, self._request.head.path
         is_rerouted = reason is Reason.ROUTE_UNKNOWN and snapshot.routes.match(path) is not None
         problem = REROUTED if is_rerouted else None
-        last = self._last_event(Denial(reason, snapshot, None, None, problem), now)
+        last = self._last_event(Denial(reason, snapshot, problem=problem), now)
         self._fail(reason, now, end, last, problem)
 
     def _last_event(self, why: Denial, now: Now) -> bytes:
@@ -531,7 +531,7 @@ class Exchange:
     ) -> None:
         self._connection.drop_upstream()
         head = self._response.head
-        why = Denial(reason, self._context.gate.snapshot, None, None, problem)
+        why = Denial(reason, self._context.gate.snapshot, problem=problem)
         if head is None:
             self._send_local_reply(why, now, end)
             return

@@ -153,7 +153,9 @@ def load_keys(config: sections.SidecarConfig) -> Keys:
             return Keys(key, digest_key(state_dir, POD_DIGEST_KEY))
         except StartError as error:  # one wrong Secret must not keep all pods from starting
             problem = error
-    return Keys(key, digest_key(state_dir, None), has_own_digest_key=True, digest_problem=problem)
+    return Keys(
+        key, digest_key(state_dir, configured=None), has_own_digest_key=True, digest_problem=problem
+    )
 
 
 def instance_key(state_dir: Path) -> FileSigner:

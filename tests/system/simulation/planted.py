@@ -317,8 +317,8 @@ KEYS = (
          "return None if role is Role.ROOT else self.open_any("),
     ], "T2", {**HOSTILE, "attack_every_ms": 100}),
     Planted("trust_used_before_stored", "A new trust document is used before it is stored.", [
-        (Follower._store_next_trust, "return self._store_state(None)",
-         "return [*self._store_state(None), *self._adopt_trust()]"),
+        (Follower._store_next_trust, "return self._store_state()",
+         "return [*self._store_state(), *self._adopt_trust()]"),
     ], "T3", {"rotate_every_ms": 1000}),
     Planted("authority_uses_trust_before_it_is_stored", "A beat names trust that is not stored.", [
         (IssuerState.add_trust, "self.dirty = True", "pass"),

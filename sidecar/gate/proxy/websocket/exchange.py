@@ -147,7 +147,7 @@ class WebSocketExchange(Exchange):
         connection.drop_upstream()
         if reason is Reason.UPSTREAM_TIMEOUT and not 0 < self._total_deadline <= now.boot:
             problem = IDLE
-        why = Denial(reason, self._context.gate.snapshot, None, None, problem)
+        why = Denial(reason, self._context.gate.snapshot, problem=problem)
         if connection.write_full or not frames.at_frame_end:
             connection.reset()
         elif not frames.is_closed:
