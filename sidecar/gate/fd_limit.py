@@ -98,4 +98,5 @@ def max_connections(
     """
     free = descriptors - RESERVED - DENIALS_MAX * (1 + authz_listeners) - UPSTREAMS * warm
     free -= _status_share(descriptors) - STATUS_MIN
-    return free // (PER_CONNECTION + has_body_files + authz_listeners)
+    body_files = 1 if has_body_files else 0
+    return free // (PER_CONNECTION + body_files + authz_listeners)

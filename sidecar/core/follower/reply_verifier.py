@@ -186,7 +186,8 @@ class ReplyVerifier:
                     faults.add(Reason.OVERSIZE)
                     continue
                 order = self._orders[key] = _reason_of(self._open_order, raw, now)
-                failed += not isinstance(order, Order)
+                if not isinstance(order, Order):
+                    failed += 1
             if isinstance(order, Reason):
                 faults.add(order)
             else:

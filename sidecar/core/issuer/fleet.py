@@ -217,7 +217,7 @@ class Fleet:
             self.delay_ms = updates * (now.boot - self._updated_at) // NS_PER_MS
         self._updated_at = now.boot
         self.last_read = FleetRead(
-            replies, now.wall - max(behind_ms, self.delay_ms * (updates > 1))
+            replies, now.wall - max(behind_ms, self.delay_ms if updates > 1 else 0)
         )
 
     def take_refused(self) -> tuple[str, ...]:

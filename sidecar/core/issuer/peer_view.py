@@ -115,7 +115,8 @@ class PeerViewReader:
                 if failed == FORGERIES_MAX:
                     continue  # a hostile peer must not delay the beat
                 self._orders[key] = self._open(raw, now)
-                failed += not self._orders[key][1]
+                if not self._orders[key][1]:
+                    failed += 1
             order, is_valid = self._orders[key]
             if order is not None:
                 yield order, is_valid

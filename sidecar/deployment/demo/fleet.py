@@ -76,7 +76,7 @@ class DemoFleet(Fleet):
 
 def policy_text(*, lists_models: bool, has_parents: bool) -> str:
     """Return a policy of the demo."""
-    return POLICY + MODELS * lists_models + PARENTS * has_parents
+    return POLICY + (MODELS if lists_models else "") + (PARENTS if has_parents else "")
 
 
 def halt(fleet: Fleet, reason: str) -> str:

@@ -495,7 +495,8 @@ class Exchange:
 
     def abandon(self) -> None:
         """End the exchange without a reply. A permit stays without an outcome."""
-        self._context.in_flight -= not self._has_ended
+        if not self._has_ended:
+            self._context.in_flight -= 1
         self._has_ended = True
 
     def _cut(self, reason: Reason, now: Now, end: Outcome) -> None:

@@ -195,14 +195,15 @@ class PodReads:
         balance: Counter[str] = Counter()  # service -> invalid reports less valid ones
         for keys, (offer, entry) in self._found.items():
             if not offer.is_checked:
-                self._unchecked += entry is not None
+                if entry is not None:
+                    self._unchecked += 1
             elif offer.report is None:
                 self._invalid += 1
                 balance[keys.service] += 1
                 self.search.remove((keys.report, keys.nonce))
                 self._postpone(keys)
             else:
-                balance[keys.service] -= entry is not None
+                balance[keys.service] -= 0 if entry is None else 1
                 self._settle_name(keys, offer.report, entry or b"", now)
         least = pod_search.SHORT_QUEUE // 2
         self._flooding |= {name: self._read for name, count in balance.items() if count >= least}

@@ -331,7 +331,8 @@ class UpstreamConnection(asyncio.Protocol):
             self._owner.on_upstream_full(full=False)
 
     def _uncount(self) -> None:
-        self._pool.count -= self._is_counted
+        if self._is_counted:
+            self._pool.count -= 1
         self._is_counted = False
 
     def _record_idle_close(self) -> None:
