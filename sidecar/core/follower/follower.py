@@ -266,7 +266,7 @@ class Follower:
             return [*self._round.fetch(newer, from_all=True)]
         if newer is None:
             return []
-        self._lease_evaluator.newest_epoch.end_leases_below(newer.seq)
+        self._lease_evaluator.end_leases_below(newer.seq)
         return self._revoke_lease(Reason.EPOCH_SUPERSEDED)
 
     def _try_lease(self, agreement: Agreement, now: Now) -> list[ev.Command]:
@@ -320,13 +320,11 @@ class Follower:
             self._reads.set_verifier(self._reply_evaluator.verifier)
 
     def _compare_clocks(self, now: Now) -> list[ev.Command]:
-        reason = self._lease_evaluator.clock_watch.compare(now, self._lease_evaluator.lease_terms)
+        reason = self._lease_evaluator.compare_clocks(now)
         if reason is None:
             return []
         self._round.add_unmet(reason)
         self._round.is_void, self._now = True, now
-        # Their deadlines were calculated with that clock. Unused beats give new candidates.
-        self._lease_evaluator.candidates.forget()
         has_lease = self._is_lease_pending or self._snapshot.lease is not None
         commands = self._revoke_lease(reason) if has_lease else []
         return [*commands, *self._hurry()]
@@ -392,7 +390,7 @@ class Follower:
 
     def _publish_lease(self, grant: LeaseGrant, now: Now) -> list[ev.Command]:
         # While the state was stored, a reply may have brought a newer epoch or trust document.
-        superseded = self._lease_evaluator.newest_epoch.supersedes(grant.lease.epoch_seq)
+        superseded = self._lease_evaluator.is_superseded(grant.lease.epoch_seq)
         if superseded or self._state.successor is not None:
             return []
         self._snapshot = grant.apply_to(self._snapshot)

@@ -145,6 +145,22 @@ class LeaseEvaluator:
         """Remember the epoch that a live beat names, because it may supersede the current one."""
         self.newest_epoch.observe(beat, lambda one: self.is_live(one, now))
 
+    def compare_clocks(self, now: Now) -> Reason | None:
+        """Return how a clock has jumped since the last call, or None if none has."""
+        reason = self.clock_watch.compare(now, self.lease_terms)
+        if reason is not None:
+            # Their deadlines were calculated with that clock. Unused beats give new candidates.
+            self.candidates.forget()
+        return reason
+
+    def end_leases_below(self, epoch_seq: int) -> None:
+        """Give no further lease under an epoch with a lower number."""
+        self.newest_epoch.end_leases_below(epoch_seq)
+
+    def is_superseded(self, epoch_seq: int) -> bool:
+        """Return whether a newer epoch forbids leases under the epoch with this number."""
+        return self.newest_epoch.supersedes(epoch_seq)
+
     def find_superseding_epoch(self, current: Lease, now: Now) -> Epoch | Missing | None:
         """Return a newer epoch that ends the current lease at once, or None.
 
