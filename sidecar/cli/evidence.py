@@ -16,7 +16,7 @@ import click
 from sidecar import terminal
 from sidecar.cli.options.common_options import FILE, FOLDER, output_option
 from sidecar.cli.options.peer_options import load_trust
-from sidecar.cli.output.trust_document import SHORT, format_time
+from sidecar.cli.output.trust_document import SHORT
 from sidecar.core import canonical, envelope
 from sidecar.core.envelope import Envelope
 from sidecar.core.objects import beat, epoch, halt, trust
@@ -26,6 +26,7 @@ from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import high_water_marks
 from sidecar.core.peers.high_water_marks import DIGEST_LINE, Latch, Marks
 from sidecar.core.reason import BY_CODE, ProtocolError
+from sidecar.core.wording import format_time
 from sidecar.gate.lease.marks_file import FILE as MARKS_FILE
 from sidecar.runtime.config import read
 from sidecar.runtime.host import bounded_read, clock

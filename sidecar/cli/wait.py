@@ -9,13 +9,13 @@ import click
 
 from sidecar import terminal
 from sidecar.authority.fleet_view.instances import Instance
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import peer_objects
 from sidecar.cli.fleet_status import live_fleet
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
 from sidecar.cli.options.common_options import DURATION, output_option
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.core.objects.trust import Role
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.peer_failures import CeremonyError

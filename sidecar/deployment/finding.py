@@ -1,10 +1,7 @@
 """The result of a check."""
 
-from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal
-
-NAMES_SHOWN = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,10 +21,3 @@ class Finding:
 
     def __post_init__(self) -> None:
         assert self.advice or self.result in ("ok", "skipped"), "say what to do"
-
-
-def list_names(names: Iterable[str]) -> str:
-    """Return the first few names, and how many more there are."""
-    ordered = sorted(names)
-    rest = len(ordered) - NAMES_SHOWN
-    return ", ".join(ordered[:NAMES_SHOWN]) + (f" and {rest} more" if rest > 0 else "")

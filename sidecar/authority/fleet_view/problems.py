@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 
 from sidecar.authority.fleet import SILENT
 from sidecar.authority.fleet_view.instances import UNKNOWN, Instance
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.core.decision import faults
 from sidecar.core.lease.authority_watch import Authority, AuthorityWatch
 from sidecar.core.reason import BY_CODE, Reason
+from sidecar.core.wording import list_names
 from sidecar.runtime.telemetry.diagnosis.problems import (
     CLOCK_ADVICE,
     describe_offset,

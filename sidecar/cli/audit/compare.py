@@ -17,15 +17,10 @@ from sidecar.audit_report.wording import counted
 from sidecar.cli.audit.verification_output import print_verdict
 from sidecar.cli.options.common_options import EXISTING_FOLDER, text_output_option
 from sidecar.cli.options.governance_options import GovernanceOptions, governance_options
-from sidecar.cli.options.journal_options import (
-    KEY_FILE,
-    KEYS,
-    format_time,
-    progress_reporter,
-    read_log_keys,
-)
+from sidecar.cli.options.journal_options import KEY_FILE, KEYS, progress_reporter, read_log_keys
 from sidecar.cli.options.log_files import STANDARD_INPUT, open_text
 from sidecar.cli.options.period_options import period_options
+from sidecar.core.wording import format_time_ms
 from sidecar.terminal import BAD_DATA, DIFFERENT, VERIFICATION_FAILED, CliError
 
 SHOWN_MAX = 10  # IDs of one kind, and processes without a log, in the text
@@ -138,7 +133,7 @@ def _print_ids(title: str, differences: Sequence[Difference]) -> None:
         terminal.print_text(f"{counted(len(differences), 'ID')} {title}")
     for one in differences[:SHOWN_MAX]:
         line = None if one.line is None else f"line {one.line}"
-        when = None if one.time_ms is None else format_time(one.time_ms)
+        when = None if one.time_ms is None else format_time_ms(one.time_ms)
         terminal.print_text(
             "  " + "  ".join(filter(None, (one.id, line, when, one.reason, one.log)))
         )
@@ -163,6 +158,7 @@ def _remarks(listed: ListedIds, result: Comparison) -> list[str]:
             remarks.append(
                 f"{outside:,} of the permits that are not in the file lie before or after all of "
                 f"its IDs; if the file covers less time, use "
-                f"--since {format_time(result.first_ms)} --until {format_time(result.last_ms + 1)}"
+                f"--since {format_time_ms(result.first_ms)} "
+                f"--until {format_time_ms(result.last_ms + 1)}"
             )
     return remarks

@@ -11,12 +11,12 @@ from sidecar.audit.format.log_start import LogStart
 from sidecar.audit.read.query import Stats
 from sidecar.audit.write import disk_usage
 from sidecar.audit.write.disk_usage import DiskUsage
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.audit.search import Search, search_options
 from sidecar.cli.options.common_options import text_output_option
-from sidecar.cli.options.journal_options import MB, format_record, format_time
+from sidecar.cli.options.journal_options import MB, format_record
 from sidecar.cli.output.state_changes import quote, reason_name
 from sidecar.core.rules.enforcement import LET_THROUGH
+from sidecar.core.wording import format_time_ms, list_names
 from sidecar.terminal import print_json, table
 
 UNVERIFIED = "not verified; see: epochgate audit verify"
@@ -141,7 +141,7 @@ def _print_stats(totals: Stats) -> None:
         terminal.print_text("no record matches")
         return
     terminal.print_text(
-        f"{total:,} records, {format_time(totals.first)} to {format_time(totals.last)}; "
+        f"{total:,} records, {format_time_ms(totals.first)} to {format_time_ms(totals.last)}; "
         + UNVERIFIED
     )
     decisions = sum(totals.decisions.values())
@@ -163,7 +163,7 @@ def _print_stats(totals: Stats) -> None:
     if (minute := totals.rate.busiest) is not None:
         terminal.print_text(
             f"busiest minute: {minute.per_s:,.2f} permitted requests/s at "
-            f"{format_time(minute.start_ms)}, without those of benchmarks"
+            f"{format_time_ms(minute.start_ms)}, without those of benchmarks"
         )
     others = {kind: n for kind, n in totals.records.items() if kind not in ("decision", "outcome")}
     if others:

@@ -13,9 +13,10 @@ from sidecar.audit.read import journal_set
 from sidecar.audit.store import listing
 from sidecar.audit.store.listing import Summary
 from sidecar.cli.options.common_options import EXISTING_FOLDER, output_option
-from sidecar.cli.options.journal_options import MB, format_time
+from sidecar.cli.options.journal_options import MB
 from sidecar.cli.options.period_options import TIME
 from sidecar.core.reason import ProtocolError
+from sidecar.core.wording import format_time_ms
 from sidecar.runtime.host import bounded_read
 from sidecar.terminal import BAD_DATA, CliError
 
@@ -66,7 +67,7 @@ def _log_json(log: Summary) -> dict[str, object]:
 
 
 def _row(log: Summary) -> list[object]:
-    period = [ms and re.sub(r"\.\d+", "", format_time(ms)) for ms in (log.first_ms, log.last_ms)]
+    period = [ms and re.sub(r"\.\d+", "", format_time_ms(ms)) for ms in (log.first_ms, log.last_ms)]
     size = f"{log.size_bytes / MB:,.1f} MB"
     return [log.service, log.pod, *period, log.records, size, ",".join(log.state), log.folder]
 

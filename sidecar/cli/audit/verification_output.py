@@ -9,7 +9,8 @@ from sidecar.audit_report.logs.log_findings import is_broken_link
 from sidecar.audit_report.logs.section import Finding, Log, Requests, Section
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.wording import counted
-from sidecar.cli.options.journal_options import MB, format_time
+from sidecar.cli.options.journal_options import MB
+from sidecar.core.wording import format_time_ms
 
 Named = Mapping[str, tuple[Path, VerificationReport]]  # by the name that the output shows
 
@@ -114,7 +115,7 @@ def _folder_lines(
 def _log_lines(log: Log) -> Iterator[tuple[str, str]]:
     yield "log", log.name
     if log.reported is not None:
-        first, last = format_time(log.reported.first_ms), format_time(log.reported.last_ms)
+        first, last = format_time_ms(log.reported.first_ms), format_time_ms(log.reported.last_ms)
         yield (
             "instance",
             f"service {log.service}, version {log.version}, reported {first} to {last}",
@@ -124,11 +125,11 @@ def _log_lines(log: Log) -> Iterator[tuple[str, str]]:
     if log.first is None or log.last is None:
         yield "period", "no records"
     else:
-        yield "first", f"record {log.first.index} at {format_time(log.first.time_ms)}"
-        yield "last", f"record {log.last.index} at {format_time(log.last.time_ms)}"
+        yield "first", f"record {log.first.index} at {format_time_ms(log.first.time_ms)}"
+        yield "last", f"record {log.last.index} at {format_time_ms(log.last.time_ms)}"
         yield "requests", _requests_text(log.requests)
     for one in log.witnesses:
-        yield "cosigned", f"{one.size} records, by {one.name} at {format_time(one.time_ms)}"
+        yield "cosigned", f"{one.size} records, by {one.name} at {format_time_ms(one.time_ms)}"
     for compared in log.compared:
         index = f"record {compared.size - 1}"
         what = index if compared.kind == "receipt" else counted(compared.size, "record")
@@ -139,8 +140,8 @@ def _log_lines(log: Log) -> Iterator[tuple[str, str]]:
 
 
 def _period_lines(section: Section, period: Period) -> Iterator[tuple[str, str]]:
-    since = "the first record" if period.since_ms is None else format_time(period.since_ms)
-    until = "the last record" if period.until_ms is None else format_time(period.until_ms)
+    since = "the first record" if period.since_ms is None else format_time_ms(period.since_ms)
+    until = "the last record" if period.until_ms is None else format_time_ms(period.until_ms)
     yield "period", f"from {since} to {until}"
     yield "requests", _requests_text(section.requests)
     yield "times", section.times

@@ -9,7 +9,8 @@ from sidecar.cli.check.deployment import Deployment
 from sidecar.cli.fleet_status.peer_queries import ask
 from sidecar.cli.peers import fleet_use, peer_logins, server_limits
 from sidecar.cli.peers.account_folder import Account, AccountFolder
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.deployment.scaffold.accounts import READER
 from sidecar.runtime.host.bounded_read import MIB
 from sidecar.runtime.sync.redis_client import Peer
@@ -72,7 +73,8 @@ async def _read(
     ]
     if users:
         findings.append(Finding(
-            "warning", f"these sidecars share an account, so one can harm all: {list_names(users)}",
+            "warning",
+            f"these sidecars share an account, so one can harm all: {list_few_names(users)}",
             f"Give each service an account of its own: {_UPGRADE}",
         ))  # fmt: skip
     elif shared is not None and (
@@ -81,7 +83,7 @@ async def _read(
         ]
     ):
         findings.append(Finding(
-            "warning", f"the shared account {shared.name} still exists on {list_names(names)}",
+            "warning", f"the shared account {shared.name} still exists on {list_few_names(names)}",
             f"Its password lets a pod fill the peers. Remove it: {_DROP}",
         ))  # fmt: skip
     refusing = await asyncio.gather(*map(_keeps_refusing_reports, working))
@@ -89,7 +91,7 @@ async def _read(
         findings.append(Finding(
             "warning",
             f"a sidecar keeps sending reports that its account may not write to "
-            f"{list_names(names)}, so authorities do not see it",
+            f"{list_few_names(names)}, so authorities do not see it",
             "Upgrade the sidecars before version 0.3.0 that have the account of a service.",
         ))  # fmt: skip
     return findings
@@ -137,9 +139,9 @@ def limits(deployment: Deployment) -> Iterator[Finding]:
             if value is not None:
                 findings += _client_limit(peer, servers[peer], value, size)
     yield from sorted(findings, key=lambda finding: finding.advice)
-    note = f"`maxmemory-clients` of {list_names(unread)} could not be read with this account"
+    note = f"`maxmemory-clients` of {list_few_names(unread)} could not be read with this account"
     if not findings:
-        text = f"the limits of {list_names(servers)} are enough for this fleet"
+        text = f"the limits of {list_few_names(servers)} are enough for this fleet"
         yield Finding("ok", f"{text}, but {note}" if unread else text)
     elif unread:
         yield Finding("skipped", note)

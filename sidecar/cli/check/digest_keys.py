@@ -9,7 +9,8 @@ from sidecar.core.decision import report_counters
 from sidecar.core.objects.report import ReportBody
 from sidecar.core.rules import audit_policy, policy
 from sidecar.core.rules.policy_body import PolicyBody, RolloutBody
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 
 _SHARE_KEY = (
     "Give all sidecars one key with audit.digestKeyFile. In Kubernetes, run `epochgate cluster "
@@ -41,12 +42,12 @@ def compare_keys(reports: Mapping[str, ReportBody]) -> Iterator[Finding]:
             by_key[key_id].append(name)
     if own:
         problem = "hash callers with keys of their own, which are lost with their state folders"
-        yield Finding("warning", f"these sidecars {problem}: {list_names(own)}", _SHARE_KEY)
+        yield Finding("warning", f"these sidecars {problem}: {list_few_names(own)}", _SHARE_KEY)
     if len(by_key) > 1:
-        keys = "; ".join(f"{key_id}: {list_names(names)}" for key_id, names in by_key.items())
+        keys = "; ".join(f"{key_id}: {list_few_names(names)}" for key_id, names in by_key.items())
         yield Finding("warning", f"sidecars hash callers with different keys: {keys}", _SHARE_KEY)
     if silent:
-        yield Finding("skipped", f"too old to report their digest key: {list_names(silent)}")
+        yield Finding("skipped", f"too old to report their digest key: {list_few_names(silent)}")
     if len(by_key) == 1 and not own and not silent:
         yield Finding("ok", f"all sidecars hash callers with the digest key {next(iter(by_key))}")
 

@@ -12,7 +12,8 @@ from sidecar.cli.output.next_command import format_command
 from sidecar.core.objects.trust import Role
 from sidecar.core.readable import SERVICE_ENTRIES, can_read
 from sidecar.core.rules.epoch_removals import ALL_ENTRIES
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.runtime.sync.peer_failures import CANNOT_LIST
 
 _NO_PEER = Finding("skipped", "no peer can be read")
@@ -84,14 +85,14 @@ def entries(deployment: Deployment) -> Iterator[Finding]:
     plans = fleet.plans()
     if plans and (lost := sorted(fleet.entries.by_service.keys() - plans.keys())):
         yield Finding(
-            "failed", f"no peer has the files of these services: {list_names(lost)}",
+            "failed", f"no peer has the files of these services: {list_few_names(lost)}",
             "Publish their files again with `epochgate policy publish`.",
         )  # fmt: skip
     since = SERVICE_ENTRIES.since
     builds = {name: sender.body.build for name, sender in fleet.sidecars.items()}
     if old := [name for name, build in builds.items() if not can_read(build, SERVICE_ENTRIES)]:
         yield Finding(
-            "failed", f"too old to read an epoch with entries: {list_names(old)}",
+            "failed", f"too old to read an epoch with entries: {list_few_names(old)}",
             f"Upgrade these sidecars to version {since} or newer.",
         )  # fmt: skip
     count = newest.predicate.services.count
@@ -162,22 +163,22 @@ def sidecars(deployment: Deployment) -> Iterator[Finding]:
     for name, reason in closed.items():
         by_reason[reason].append(name)
     for (state, code), names in by_reason.items():
-        text = f"the gate is closed ({f'{state} {code}'.strip()}): {list_names(names)}"
+        text = f"the gate is closed ({f'{state} {code}'.strip()}): {list_few_names(names)}"
         yield Finding("failed", text, f"See: epochgate {f'explain {code}' if code else 'status'}")
     if silent := deployment.fleet.silent_sidecars:
         advice = "See: epochgate explain silent-sidecar"
-        yield Finding("warning", f"no new report from {list_names(silent)}", advice)
+        yield Finding("warning", f"no new report from {list_few_names(silent)}", advice)
     yield from shared_keys.quarantine(reports, deployment.fleet.trust)
     serving = {name: body.epoch for name, body in reports.items() if name not in closed}
     newest = deployment.epoch.seq if deployment.epoch else 0
     if behind := [name for name, mark in serving.items() if mark and mark.seq < newest]:
         yield Finding(
-            "warning", f"still under an epoch before {newest}: {list_names(behind)}",
+            "warning", f"still under an epoch before {newest}: {list_few_names(behind)}",
             "If this lasts, `epochgate status` beside such a sidecar says why.",
         )  # fmt: skip
     yield from _unread_sidecars(deployment)
     if serving:
-        yield Finding("ok", f"the gate is open: {list_names(serving)}")
+        yield Finding("ok", f"the gate is open: {list_few_names(serving)}")
     elif not deployment.fleet.servers:
         yield _NO_PEER
     elif not closed and not deployment.fleet.has_wrong_account:

@@ -4,7 +4,8 @@ import re
 from collections.abc import Iterator, Mapping
 
 from sidecar.cli.check.deployment import Deployment
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.runtime.config.sections import Address, PeerAddress
 from sidecar.runtime.sync.server_check import VERSION_MIN
 
@@ -95,7 +96,7 @@ def quorum(deployment: Deployment) -> Iterator[Finding]:
     ]
     if stale:
         yield Finding(
-            "failed", f"no current beat reaches {list_names(stale)}",
+            "failed", f"no current beat reaches {list_few_names(stale)}",
             "Look for the event `peer` in the log of an authority; it says why the writes fail.",
         )  # fmt: skip
     working = len(fleet.servers) - len(stale)
@@ -146,7 +147,7 @@ def data(deployment: Deployment) -> Iterator[Finding]:
         yield Finding("failed", problem, f"{advice}peers-lost-data")
     elif not deployment.fleet.lost_orders:
         yield Finding("ok", "the peers lack no epoch and no halt that a running process knows")
-    if names := list_names(deployment.fleet.lost_orders):
+    if names := list_few_names(deployment.fleet.lost_orders):
         yield Finding(
             "warning", f"the peers have lost halts or clears that these sidecars know: {names}",
             "A lost halt does not stop new sidecars. See: epochgate explain lost-halt",

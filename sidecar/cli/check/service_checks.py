@@ -10,7 +10,8 @@ from sidecar import terminal
 from sidecar.cli.check.deployment import Deployment
 from sidecar.core import canonical
 from sidecar.core.rules import policy, routes
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.deployment.http_client import is_this_machine
 from sidecar.deployment.local_fleet import processes
 from sidecar.runtime.config.sections import Address
@@ -60,7 +61,8 @@ def ways_around(deployment: Deployment) -> Iterator[Finding]:
         )  # fmt: skip
     elif observed:
         yield Finding(
-            "warning", f"the policies of these services are only observed: {list_names(observed)}",
+            "warning",
+            f"the policies of these services are only observed: {list_few_names(observed)}",
             "Issue a policy without `mode: observe`, with `epochgate epoch issue --for SERVICE`.",
         )  # fmt: skip
     if _is_mirror(deployment):

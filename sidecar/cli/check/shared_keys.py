@@ -12,7 +12,8 @@ from sidecar.core.objects.report import ReportBody
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers.fault import PeerError
 from sidecar.core.reason import Reason
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.redis_client import Peer
@@ -49,7 +50,7 @@ def shared_keys(claims: Mapping[str, Sequence[Claim]], signing: Iterable[str]) -
             yield Finding(
                 "warning",
                 f"the beat key {key[:16]} is shared: {signer.name} signs; waiting: "
-                f"{list_names(waiting)}",
+                f"{list_few_names(waiting)}",
                 "Give each authority its own keys. See: epochgate explain shared-beat-key",
             )
 
@@ -70,13 +71,13 @@ def quarantine(reports: Mapping[str, ReportBody], trust: Trust) -> Iterator[Find
     ]  # fmt: skip
     if silent:
         yield Finding(
-            "failed", f"quarantined, and too old to report the evidence: {list_names(silent)}",
+            "failed", f"quarantined, and too old to report the evidence: {list_few_names(silent)}",
             "See: epochgate explain fleet-quarantined",
         )  # fmt: skip
     for key, names in sorted(by_key.items()):
         yield Finding(
             "failed",
-            f"quarantined by two beats of the key {key} with one number: {list_names(names)}",
+            f"quarantined by two beats of the key {key} with one number: {list_few_names(names)}",
             "Stop the second process with this key, or revoke the key. Then run: "
             + format_command("clear", "--quarantine", keys=keys),
         )

@@ -12,7 +12,7 @@ from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.peers import fleet_use
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
-from sidecar.deployment.finding import list_names
+from sidecar.core.wording import list_few_names
 from sidecar.kubernetes.injector import names
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.runtime.sync.redis_client import REPLY_BYTES, Peer
@@ -36,14 +36,16 @@ def find_users(target: PeerTarget, namespaces: Sequence[str]) -> list[str]:
         running = services.running_in(namespace) if namespace.is_gated else []
         if lacking := set(running) - secrets.read(names.ACCOUNTS_SECRET, namespace.name).keys():
             found.append(
-                f"In {namespace.name}, these services have no account: {list_names(lacking)}. Run "
-                f"`epochgate cluster credentials {namespace.name}`, and restart their pods."
+                f"In {namespace.name}, these services have no account: {list_few_names(lacking)}. "
+                f"Run `epochgate cluster credentials {namespace.name}`, and restart their pods."
             )
     terminal.show_progress("looking for gates that use the shared account")
     use = target.run(lambda peers: fleet_use.watch_shared(peers, target.trust))
     terminal.show_progress("")
     if using := {report.service for report in use.instances.values()}:
-        found.append(f"Gates of these services use it: {list_names(using)}. Restart their pods.")
+        found.append(
+            f"Gates of these services use it: {list_few_names(using)}. Restart their pods."
+        )
     elif use.has_unknown:
         found.append(
             "A peer does not answer, or has reports that cannot be read. `epochgate check` shows "

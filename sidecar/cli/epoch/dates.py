@@ -7,9 +7,9 @@ new epoch, and all later epochs would inherit the shorter lifetime.
 from collections.abc import Iterator, Sequence
 
 from sidecar.cli.fleet_status.clock_check import LAST_DATE_MS, TOLERANCE_MS, ClockReading
-from sidecar.cli.output.trust_document import format_time
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.wording import format_time
 from sidecar.runtime.sync.peer_failures import CeremonyError
 
 NOTICEABLE_MS = 5_000  # a smaller difference of clocks may be the delay of a reply

@@ -33,10 +33,10 @@ from sidecar.cli.options.peer_options import (
     show_acks,
 )
 from sidecar.cli.output import questions
-from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.output.unreached_regions import Reach, add_repair
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Trust
+from sidecar.core.wording import format_time
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.runtime.host.signer import Signer

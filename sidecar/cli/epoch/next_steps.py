@@ -5,10 +5,10 @@ from collections.abc import Sequence
 from sidecar.authority.signing.epoch_diff import Change
 from sidecar.cli.epoch.newest import NewestEpoch
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
-from sidecar.cli.output.trust_document import format_time
 from sidecar.core.expiry import format_left
 from sidecar.core.objects.epoch import Epoch
 from sidecar.core.objects.trust import Role
+from sidecar.core.wording import format_time
 from sidecar.runtime.config.units import show_duration
 
 _WITH_KEYS = (*FLEET_OPTIONS, "--key")

@@ -20,7 +20,6 @@ from sidecar.cli.options.digest_options import (
 )
 from sidecar.cli.options.peer_options import PeerOptions, load_trust, peer_options
 from sidecar.cli.options.service_option import for_option
-from sidecar.cli.output.trust_document import format_time
 from sidecar.core.objects import services
 from sidecar.core.objects.epoch import Epoch, parse_unverified
 from sidecar.core.objects.services import NO_ENTRY, Entry
@@ -29,6 +28,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import Enforcement, FindBlob
+from sidecar.core.wording import format_time
 from sidecar.runtime.host import clock, saved_text
 from sidecar.runtime.host.file_kind import FileKind, mismatch
 from sidecar.terminal import CliError

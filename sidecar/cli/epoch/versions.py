@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Mapping, Sequence
 
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing.epoch_plan import EpochPlan
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.core import readable
@@ -10,6 +9,7 @@ from sidecar.core.instant import WallMs
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
+from sidecar.core.wording import list_names
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.runtime.sync.peer_reads import PeerLike

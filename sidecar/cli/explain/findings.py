@@ -11,12 +11,13 @@ from sidecar.audit.read import journal_set, query
 from sidecar.audit.read.query import RecordFilter
 from sidecar.cli import status
 from sidecar.cli.explain import pruned_records
-from sidecar.cli.options.journal_options import format_time, progress_reporter
+from sidecar.cli.options.journal_options import progress_reporter
 from sidecar.core.decision import problem_records
 from sidecar.core.decision.explanation import Explanation
 from sidecar.core.log import record
 from sidecar.core.log.record import DecisionRecord, OutcomeRecord, Record, StateChangeRecord
 from sidecar.core.reason import BY_CODE, ProtocolError
+from sidecar.core.wording import format_time_ms
 from sidecar.explain.advice import ADVICE
 from sidecar.terminal import BAD_DATA, CliError
 
@@ -152,7 +153,7 @@ def _counted_like(decision: DecisionRecord, log: Path) -> int:
 
 def _of_records(decision: DecisionRecord, later: Sequence[Record]) -> Finding:
     request = f"{decision.method} {decision.path}".strip() or "a malformed request"
-    subject = f"{request} at {format_time(decision.ts)}"
+    subject = f"{request} at {format_time_ms(decision.ts)}"
     rule = decision.rule and decision.rule + (f" ({decision.clause})" if decision.clause else "")
     finding = Finding(subject, "denied", decision.reason, decision.annotations or {}, rule)
     if decision.decision == "deny":

@@ -7,9 +7,9 @@ from sidecar.audit.format import log_start
 from sidecar.audit.read import journal_set, lookup, query
 from sidecar.audit.read.query import RecordFilter
 from sidecar.audit.write.early_prune import ARCHIVES_FIELD, CONFIRMED_FIELD, REFUSED_FIELD
-from sidecar.cli.options.journal_options import format_time
 from sidecar.core.log import record
 from sidecar.core.log.record import StateChangeRecord
+from sidecar.core.wording import format_time_ms
 
 _CAUSES = {
     "retention": ", because it was older than `audit.retention`",
@@ -55,9 +55,11 @@ def _fate(log: Path, index: int) -> str:
         if not position and not (isinstance(removed, list) and removed[:1] == [0]):
             # An earlier `prune` record was pruned too, and may be the one that removed the record.
             latest = " ".join(_copies(detail, index))
-            return f"was pruned at {format_time(prune.ts)} or earlier. If it was then: {latest}"
+            return f"was pruned at {format_time_ms(prune.ts)} or earlier. If it was then: {latest}"
         cause = _CAUSES.get(str(detail.get("cause")), "")
-        return f"was pruned at {format_time(prune.ts)}{cause}. {' '.join(_copies(detail, index))}"
+        return (
+            f"was pruned at {format_time_ms(prune.ts)}{cause}. {' '.join(_copies(detail, index))}"
+        )
     return "was pruned, but no record says when; check the log with `epochgate audit verify`."
 
 

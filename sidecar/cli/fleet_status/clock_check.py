@@ -13,11 +13,11 @@ from dataclasses import dataclass
 
 from sidecar.authority.fleet import FleetReader
 from sidecar.cli.fleet_status import peer_queries
-from sidecar.cli.output.trust_document import format_time
 from sidecar.core.instant import WallMs
 from sidecar.core.issuer.instances.member import NEVER
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.peers import redis_keys
+from sidecar.core.wording import format_time
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.redis_client import Peer

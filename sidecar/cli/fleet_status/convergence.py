@@ -19,7 +19,6 @@ from msgspec import UNSET
 from sidecar import terminal
 from sidecar.authority.fleet import SILENT, Row
 from sidecar.authority.fleet_view.instances import Instance
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status import denials, live_fleet, reports
 from sidecar.cli.fleet_status.denials import Baseline, DenialCount, Result
 from sidecar.cli.fleet_status.live_fleet import LiveFleet
@@ -28,6 +27,7 @@ from sidecar.cli.fleet_status.watch_display import Display, FleetView, make_disp
 from sidecar.cli.options.common_options import DURATION
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.core.objects.epoch import Epoch
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync.redis_client import Peer
 from sidecar.terminal import CliError

@@ -6,9 +6,9 @@ from collections.abc import Set as AbstractSet
 
 from sidecar import terminal
 from sidecar.authority.fleet_view.instances import CONFIRM_MAX_MS, FleetWatch, Instance
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.command_reader import CommandReader
 from sidecar.core.objects.trust import Quorum
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync.peer_failures import explain_failures
 from sidecar.runtime.sync.peer_reads import PeerLike

@@ -11,13 +11,13 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status import peer_queries
 from sidecar.cli.fleet_status.clock_check import POLL_S, WATCH_S
 from sidecar.core.objects import beat, epoch
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync.peer_reads import read_unverified
 from sidecar.runtime.sync.redis_client import Peer

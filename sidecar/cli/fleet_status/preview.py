@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from msgspec import UNSET
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import epoch_impact
 from sidecar.authority.signing.epoch_impact import Denial, ReportingFleet
 from sidecar.authority.signing.epoch_plan import DENY_ALL_PLAN, EpochPlan
@@ -19,6 +18,7 @@ from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.decision.snapshot import State
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Trust
+from sidecar.core.wording import list_names
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.peer_reads import PeerLike
 

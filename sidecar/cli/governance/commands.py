@@ -17,7 +17,6 @@ from sidecar.cli.governance.recover import recover
 from sidecar.cli.governance.verification import BEAT, LogCheck, LogKeys, Sighting
 from sidecar.cli.governance.witness_check import ask_witnesses
 from sidecar.cli.options.common_options import FILE, output_option
-from sidecar.cli.options.journal_options import format_time
 from sidecar.cli.options.peer_options import PeerOptions, load_trust
 from sidecar.core.issuer import governance as governed
 from sidecar.core.log import note
@@ -25,6 +24,7 @@ from sidecar.core.log.record import StateChangeRecord
 from sidecar.core.objects.signers import NamedKey
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.wording import format_time_ms
 from sidecar.deployment.http_client import check_url
 from sidecar.terminal import USAGE, CliError, print_json, table
 
@@ -256,7 +256,7 @@ def _entry_json(entry: StateChangeRecord, named: NamedObjects) -> dict[str, obje
 def _row(entry: StateChangeRecord, named: NamedObjects) -> list[object]:
     detail = entry.detail
     return [
-        entry.seq, format_time(entry.ts), entry.type, detail.get("number"),
+        entry.seq, format_time_ms(entry.ts), entry.type, detail.get("number"),
         " ".join(str(part)[:SHOWN] for part in _digests(detail.get("sha256"))),
         _enforcement(entry, named), ", ".join(map(str, _signers(entry, named))) or None,
         detail.get("requested_by") or None, _describe_entry(detail) or None,

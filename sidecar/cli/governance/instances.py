@@ -11,8 +11,8 @@ from sidecar.authority.evidence.instance_history import Instances
 from sidecar.authority.instances.day_list import ListedInstance
 from sidecar.cli.options.common_options import output_option
 from sidecar.cli.options.governance_options import GovernanceOptions, governance_options
-from sidecar.cli.options.journal_options import format_time
 from sidecar.cli.options.period_options import period_options
+from sidecar.core.wording import format_time_ms
 
 EXAMPLE = """\b
 Example:
@@ -52,7 +52,7 @@ def instances(
         headers = ("instance", "service", "version", "first report", "last report", "logs")
         terminal.table((*headers, "records"), map(_row, found))
         if covered:
-            first, last = format_time(covered[0].since_ms), format_time(covered[-1].until_ms)
+            first, last = format_time_ms(covered[0].since_ms), format_time_ms(covered[-1].until_ms)
             terminal.print_text(f"the lists reach from {first} to {last}", err=True)
         for warning in _warnings(lists, period) if covered else [NO_LIST]:
             terminal.print_text(f"warning: {warning}", err=True)
@@ -65,8 +65,8 @@ def instances(
 
 def _row(one: ListedInstance) -> list[object]:
     return [
-        one.instance, one.service, one.version, format_time(one.first_report_ms),
-        format_time(one.last_report_ms), len(one.logs), sum(log.size for log in one.logs),
+        one.instance, one.service, one.version, format_time_ms(one.first_report_ms),
+        format_time_ms(one.last_report_ms), len(one.logs), sum(log.size for log in one.logs),
     ]  # fmt: skip
 
 
@@ -77,10 +77,10 @@ def _instance_json(one: ListedInstance) -> dict[str, object]:
 
 def _warnings(lists: Instances, period: Period) -> Iterator[str]:
     for gap in lists.gaps(period):
-        yield f"no list covers {format_time(gap.since_ms)} to {format_time(gap.until_ms)}"
+        yield f"no list covers {format_time_ms(gap.since_ms)} to {format_time_ms(gap.until_ms)}"
     for one in lists.surplus_during(period):
         more = ", ..." if one.count > len(one.names) else ""
         yield (
-            f"from {format_time(one.since_ms)} to {format_time(one.until_ms)}, a full list left "
-            f"out at least {one.count} instances or logs of them: {', '.join(one.names)}{more}"
+            f"from {format_time_ms(one.since_ms)} to {format_time_ms(one.until_ms)}, a full list "
+            f"left out at least {one.count} instances or logs of them: {', '.join(one.names)}{more}"
         )

@@ -9,7 +9,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer, regions
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders
@@ -18,12 +17,12 @@ from sidecar.cli.halt import compacting, delivery, old_processes, quarantine
 from sidecar.cli.halt.scope import describe_effect
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output.next_command import FLEET_OPTIONS, format_command
-from sidecar.cli.output.trust_document import format_time
 from sidecar.core.decision.partial_halts import halt_reason
 from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import CLEAR_ROLES, Order
 from sidecar.core.objects.trust import Role
 from sidecar.core.reason import Reason
+from sidecar.core.wording import format_time, list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures

@@ -11,7 +11,6 @@ import click
 
 from sidecar import terminal
 from sidecar.authority.fleet import FleetReader
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.order_delivery import publish_order
@@ -26,6 +25,7 @@ from sidecar.cli.output.suggestions import suggest_name
 from sidecar.cli.output.unreached_regions import Reach
 from sidecar.core.objects import report
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.runtime.host.signer import Signer

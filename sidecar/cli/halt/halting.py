@@ -15,7 +15,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.cli.fleet_status import other_deployment, reports
@@ -31,6 +30,7 @@ from sidecar.core.objects import halt
 from sidecar.core.objects.halt import HALT_ROLES, Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync import peer_failures, peer_reads

@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.output.suggestions import suggest_name
 from sidecar.core.decision.partial_halts import with_last_parts
 from sidecar.core.objects.halt import Scope
@@ -20,6 +19,7 @@ from sidecar.core.rules import routes
 from sidecar.core.rules.policy_body import PolicyBody
 from sidecar.core.rules.routes import RouteTableBody
 from sidecar.core.rules.served_models import ServedModels
+from sidecar.core.wording import list_names
 
 NAMES_MAX = 8  # in one line
 LINES_MAX = 10

@@ -22,7 +22,6 @@ from dataclasses import replace
 from pathlib import Path
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.authority.signing import object_signer, peer_objects, regions
 from sidecar.authority.signing.object_signer import OrderRequest
 from sidecar.authority.signing.peer_orders import PeerOrders, read_all_orders
@@ -38,6 +37,7 @@ from sidecar.core.issuer.fleet import Member
 from sidecar.core.objects.halt import Order
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import Reason
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync import peer_reads

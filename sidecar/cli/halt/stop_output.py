@@ -6,7 +6,7 @@ import msgspec
 
 from sidecar import terminal
 from sidecar.audit_report.stops.stop import Counts, Effect, Moment, Order, Stop
-from sidecar.cli.options.journal_options import format_time
+from sidecar.core.wording import format_time_ms
 
 _EFFECT_HEADERS = ("log", "obeyed", "delay", "resumed", "refused", "cut", "passed before")
 
@@ -45,13 +45,13 @@ def as_json(stop: Stop, *, has_logs: bool) -> dict[str, object]:
 
 
 def _row(stop: Stop) -> list[object]:
-    when, reason = format_time(stop.began_at), stop.halt and stop.halt.reason
+    when, reason = format_time_ms(stop.began_at), stop.halt and stop.halt.reason
     return [stop.id, stop.scope or stop.kind, stop.state, when, reason]
 
 
 def _print_order(title: str, order: Order) -> None:
     for name, value in (
-        (title, format_time(order.issued_at)),
+        (title, format_time_ms(order.issued_at)),
         ("  signed by", order.signed_by or "not known"),
         ("  says it is", order.says_it_is),
         ("  reason", order.reason),
@@ -95,4 +95,4 @@ def _name(effect: Effect) -> str:
 
 
 def _time(moment: Moment | None) -> str | None:
-    return None if moment is None else format_time(moment.at)
+    return None if moment is None else format_time_ms(moment.at)

@@ -3,7 +3,6 @@
 import re
 import sys
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 
 import click
@@ -31,6 +30,7 @@ from sidecar.core.log.record import (
 )
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules.enforcement import LET_THROUGH
+from sidecar.core.wording import format_time_ms
 from sidecar.runtime.host import bounded_read, file_kind, saved_text
 from sidecar.runtime.host.file_kind import FileKind
 from sidecar.terminal import BAD_DATA, UNVERIFIABLE, CliError
@@ -110,16 +110,7 @@ def progress_reporter() -> Callable[[int, int], None] | None:
 
 def format_record(entry: Record) -> str:
     """Return one line about a record."""
-    return escape.terminal_line(" ".join([format_time(entry.ts), *_record_fields(entry)]))
-
-
-def format_time(wall_ms: int) -> str:
-    """Return the time of a record in UTC."""
-    try:
-        when = datetime.fromtimestamp(wall_ms / 1000, UTC)
-    except (ValueError, OverflowError):  # a time after the year 9999
-        return f"{wall_ms}ms"
-    return when.isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    return escape.terminal_line(" ".join([format_time_ms(entry.ts), *_record_fields(entry)]))
 
 
 def _record_fields(entry: Record) -> Iterator[str]:
@@ -135,7 +126,7 @@ def _record_fields(entry: Record) -> Iterator[str]:
         yield f"id={entry.decision_id}"
         return
     if isinstance(entry, StateChangeRecord):
-        yield from state_changes.describe(entry, format_time)
+        yield from state_changes.describe(entry, format_time_ms)
         return
     yield f"permit ({LET_THROUGH})" if entry.is_observed else entry.decision
     yield from _reason_name(entry.reason)

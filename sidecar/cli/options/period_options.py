@@ -9,7 +9,7 @@ import click
 
 from sidecar.audit_report.period import Period
 from sidecar.cli.options.common_options import DURATION
-from sidecar.cli.options.journal_options import format_time
+from sidecar.core.wording import format_time_ms
 from sidecar.runtime.host import clock
 
 F = TypeVar("F", bound=Callable[..., object])
@@ -71,8 +71,8 @@ def period_options(command: F) -> F:
     def call(*args: object, since: int | None, until: int | None, **options: Any) -> object:  # noqa: ANN401, click's
         if since is not None and until is not None and since > until:
             raise click.UsageError(
-                f"--since ({format_time(since)}) must not be later than --until "
-                f"({format_time(until)})"
+                f"--since ({format_time_ms(since)}) must not be later than --until "
+                f"({format_time_ms(until)})"
             )
         return command(*args, period=Period(since, until), **options)
 

@@ -10,13 +10,7 @@ from sidecar import terminal
 from sidecar.audit.format import checkpoints
 from sidecar.audit.read import journal_set
 from sidecar.cli.options.common_options import EXISTING_FILE, EXISTING_FOLDER
-from sidecar.cli.options.journal_options import (
-    KEY_FILE,
-    KEYS,
-    find_log_key,
-    format_time,
-    read_log_keys,
-)
+from sidecar.cli.options.journal_options import KEY_FILE, KEYS, find_log_key, read_log_keys
 from sidecar.cli.options.peer_options import load_trust
 from sidecar.core.envelope import PublicKey, key_id
 from sidecar.core.log import cosignature, tlog_policy
@@ -24,6 +18,7 @@ from sidecar.core.log.cosignature import Cosignature, WitnessKey, WitnessPolicy
 from sidecar.core.log.note import NoteKey
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError, Reason
+from sidecar.core.wording import format_time_ms
 from sidecar.terminal import BAD_DATA, USAGE, CliError
 
 MS_PER_S = 1000
@@ -73,7 +68,7 @@ def check_cosignatures(raw: bytes, witnesses: WitnessPolicy) -> str:
     if len(valid) < witnesses.threshold:
         detail = f"cosigned by {len(valid)} witnesses, {witnesses.threshold} are needed"
         raise ProtocolError(Reason.THRESHOLD_NOT_MET, detail)
-    names = ", ".join(f"{one.key.name} at {format_time(one.time_s * MS_PER_S)}" for one in valid)
+    names = ", ".join(f"{one.key.name} at {format_time_ms(one.time_s * MS_PER_S)}" for one in valid)
     needed = f"{witnesses.threshold} of {len(witnesses.keys)}"
     return f"the checkpoint is cosigned by {names}; needed: {needed}"
 

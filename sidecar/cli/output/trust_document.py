@@ -2,7 +2,6 @@
 
 import base64
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
 from itertools import starmap
 
 import msgspec
@@ -12,16 +11,12 @@ from sidecar.authority.signing.trust_draft import Tally
 from sidecar.core.envelope import PublicKey
 from sidecar.core.objects.signers import ID_DIGITS, name_keys, named_key
 from sidecar.core.objects.trust import Floors, Limits, Quorum, Role, RoleKeys, Trust, TrustBody
+from sidecar.core.wording import format_time
 from sidecar.runtime.config import units
 
 SHORT = ID_DIGITS  # also for digests
 
 Change = tuple[str, str | None, str | None]  # name, value before, value after
-
-
-def format_time(at_ms: int) -> str:
-    """Return a time in UTC, to the second."""
-    return datetime.fromtimestamp(at_ms / 1000, tz=UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
 def print_trust(document: Trust) -> None:

@@ -9,7 +9,6 @@ from pathlib import Path
 import click
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.reports import read_instances
 from sidecar.cli.options.common_options import FILE, output_option
 from sidecar.cli.options.peer_options import PeerOptions
@@ -19,6 +18,7 @@ from sidecar.cli.peers.repair import repair
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
+from sidecar.core.wording import list_names
 from sidecar.deployment.scaffold import accounts
 from sidecar.deployment.scaffold.accounts import READER
 from sidecar.runtime.host import clock

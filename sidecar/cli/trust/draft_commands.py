@@ -20,6 +20,7 @@ from sidecar.cli.trust import value_checks
 from sidecar.cli.trust.draft_editor import DraftEditor, draft_options
 from sidecar.core.instant import WallMs
 from sidecar.core.objects.trust import Limits, Role, TrustBody
+from sidecar.core.wording import format_time
 from sidecar.runtime.host import signer
 from sidecar.runtime.host.randomness import fresh_bytes
 from sidecar.runtime.host.signer import FileSigner
@@ -291,7 +292,7 @@ def renew(*, editor: DraftEditor, expires: int | None, keys_ms: int | None) -> N
             elif (first := min(ends.values(), default=end)) < end:
                 terminal.print_text(
                     f"note: a key of role {role.value} is valid only until "
-                    f"{trust_document.format_time(first)}; --keys extends it",
+                    f"{format_time(first)}; --keys extends it",
                     err=True,
                 )
         return msgspec.structs.replace(body, expires=end)

@@ -10,7 +10,6 @@ from dataclasses import dataclass, replace
 
 from sidecar.authority.signing.trust_floors import count_readable, is_readable
 from sidecar.cli.fleet_status.clock_check import TOLERANCE_MS
-from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.trust.fleet_view import FleetView
 from sidecar.core import canonical, envelope, readable
 from sidecar.core.expiry import DAY_MS
@@ -24,6 +23,7 @@ from sidecar.core.objects.signers import name_keys
 from sidecar.core.objects.trust import Role, Trust
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import effective_limits
+from sidecar.core.wording import format_time
 from sidecar.runtime.config import sections
 
 _REDRAFT = "delete the draft and write it again with --config"

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from sidecar import terminal
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.cli.fleet_status.reports import count_instances
 from sidecar.cli.options.peer_options import PeerTarget
 from sidecar.cli.output import questions
@@ -12,6 +11,7 @@ from sidecar.cli.output.next_command import format_command
 from sidecar.cli.trust import fleet_view
 from sidecar.cli.trust.effects import Change, Effect, list_effects
 from sidecar.core.objects.trust import Role, Trust
+from sidecar.core.wording import list_names
 from sidecar.runtime.host import clock
 from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.terminal import CliError

@@ -42,6 +42,7 @@ from sidecar.core.issuer.events import WriteCommand
 from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
+from sidecar.core.wording import format_time
 from sidecar.runtime.host import atomic_file, clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync import peer_reads
@@ -266,7 +267,7 @@ def _deliver(
     need, largest = max(one.w for one in quorums), max(quorums, key=lambda one: one.n)
     again = ("trust", "publish", *files)
     reach = Reach(add_repair(results, repaired, largest), largest, need, again)
-    expires = trust_document.format_time(last.body.expires)
+    expires = format_time(last.body.expires)
     published: dict[str, object] = {
         "version": last.version,
         "sha256": last.sha256,
@@ -306,7 +307,7 @@ def _open_files(known: Sequence[Trust], files: Sequence[Path], now: WallMs) -> l
 def _check_unexpired(document: Trust, change: effects.Change, file: Path) -> None:
     now = change.now if change.view is None else max(change.now, change.view.clocks.fleet)
     if document.is_expired(WallMs(max(now, document.body.issued_at))):
-        expired = trust_document.format_time(document.body.expires)
+        expired = format_time(document.body.expires)
         raise CliError(
             f"trust publish: {file}: expired at {expired}, so no sidecar would run under it; "
             "delete it, and make a valid one: epochgate trust renew --expires 365d",

@@ -11,7 +11,6 @@ from typing import Any, BinaryIO
 from sidecar import terminal
 from sidecar.cli.bench.workload import CHAT_PATH
 from sidecar.cli.output.next_command import format_command
-from sidecar.cli.output.trust_document import format_time
 from sidecar.cli.up import audit_pruning
 from sidecar.cli.up.gate_epoch import GateEpoch
 from sidecar.core import canonical
@@ -19,7 +18,7 @@ from sidecar.core.reason import BY_CODE
 from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RuleBody
 from sidecar.core.rules.rule import names_websocket
-from sidecar.deployment.finding import list_names
+from sidecar.core.wording import format_time, list_few_names
 from sidecar.deployment.scaffold.policies import ANY_SERVICE, READY_MADE, ReadyMade
 
 RULES_SHOWN = 12
@@ -73,7 +72,7 @@ def print_summary(
     _print_row("Permitted", *_describe_rules(permits))
     if denying := [rule.name for rule in body.rules if rule.action == "deny"]:
         _print_row(
-            "Denied", f"all other requests, and what these rules match: {list_names(denying)}"
+            "Denied", f"all other requests, and what these rules match: {list_few_names(denying)}"
         )
     if exempt:
         _print_row("Exempt", f"GET {exempt} (also while the gate is closed)")

@@ -2,11 +2,11 @@
 
 from collections.abc import Iterator, Sequence
 
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.console.governance.forgeries import Forgery
 from sidecar.console.governance.governance_logs import GovernanceLog
 from sidecar.core.expiry import Expiry
 from sidecar.core.log.record import StateChangeRecord
+from sidecar.core.wording import list_names
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from sidecar.policy.diff.epoch_differences import Section
 

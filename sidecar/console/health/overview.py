@@ -5,13 +5,13 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from sidecar.authority.fleet import SILENT, WRONG_ACCOUNT
 from sidecar.authority.fleet_view import problems
-from sidecar.authority.fleet_view.names import list_names
 from sidecar.console.health import advice, census, connections, differences, history, validations
 from sidecar.console.health.census import Entry
 from sidecar.console.health.monitor import Monitor, Observation
 from sidecar.console.server.context import Context
 from sidecar.core.decision import faults
 from sidecar.core.decision.partial_halts import PARTIAL_KINDS
+from sidecar.core.wording import list_names
 
 # Rows are lists, because 4,000 objects would repeat these names for half a megabyte per update.
 COLUMNS = (

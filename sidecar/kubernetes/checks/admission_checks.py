@@ -7,7 +7,8 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import cached_property
 
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.deployment.inventory import Document, Inventory, table_at, text_at
 from sidecar.kubernetes.checks import installation, workload
 from sidecar.kubernetes.checks.namespaces import DEBUG_LABEL, Namespace, Namespaces
@@ -118,7 +119,7 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
         yield from problems
         sound += [name] * (not problems)
     if sound:
-        yield Finding("ok", f"the gate is required in: {list_names(sound)}")
+        yield Finding("ok", f"the gate is required in: {list_few_names(sound)}")
     elif inventory.has_cluster and not any(names.GATE_LABEL in one.labels for one in defined):
         advice = f"Run `kubectl label namespace NAME {names.GATE_LABEL}={names.GATE_REQUIRED}`."
         yield Finding("warning", "no namespace requires the gate", advice)
@@ -155,7 +156,9 @@ def _missing_credentials(
 ) -> Iterator[Finding]:
     name, secret = namespace.name, names.CREDENTIALS_SECRET
     keys = contents.secret_keys[name, secret]
-    if missing := list_names(needed - keys - {names.SHARED_PASSWORD_KEY, names.SHARED_TOKEN_KEY}):
+    if missing := list_few_names(
+        needed - keys - {names.SHARED_PASSWORD_KEY, names.SHARED_TOKEN_KEY}
+    ):
         lack = f"{missing} in the Secret {secret}" if keys else f"the Secret {secret}"
         yield Finding(
             "failed",
@@ -201,7 +204,7 @@ def _missing_tokens(
         yield Finding(
             "failed",
             f"namespace {namespace.name} has no token for the log store for "
-            f"{list_names(services)}, so these gates cannot start",
+            f"{list_few_names(services)}, so these gates cannot start",
             f"Run `{command}`.",
         )
 
@@ -214,14 +217,15 @@ def _missing_accounts(
     if services and has_shared:
         yield Finding(
             "warning",
-            f"in namespace {name}, these services use the shared account: {list_names(services)}",
+            f"in namespace {name}, these services use the shared account: "
+            f"{list_few_names(services)}",
             f"Run `{command}`, and restart their pods.",
         )
     elif services:
         yield Finding(
             "failed",
-            f"namespace {name} has no password for the peers for {list_names(services)}, so these "
-            "gates cannot start",
+            f"namespace {name} has no password for the peers for {list_few_names(services)}, so "
+            "these gates cannot start",
             f"Run `{command}`.",
         )
     elif has_shared:

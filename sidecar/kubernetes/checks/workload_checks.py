@@ -5,7 +5,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Literal
 
-from sidecar.deployment.finding import Finding, list_names
+from sidecar.core.wording import list_few_names
+from sidecar.deployment.finding import Finding
 from sidecar.deployment.inventory import Inventory, table_at, tables_at, text_at
 from sidecar.kubernetes.checks import installation, own_sidecar, pod_rules, workload
 from sidecar.kubernetes.checks.installation import TRUST_ANNOTATION, Installation
@@ -75,7 +76,7 @@ def workloads(inventory: Inventory) -> Iterator[Finding]:
             yield Finding(verdict.result, f"{first.title}{more} {verdict.text}", verdict.advice)
     for verdict in (_GATED, _OWN_SIDECAR, _OTHER):
         if verdict in sound:
-            yield Finding("ok", f"{verdict.text}: {list_names(sound[verdict])}")
+            yield Finding("ok", f"{verdict.text}: {list_few_names(sound[verdict])}")
 
 
 def _is_made_from(pod: Workload, template: Workload) -> bool:

@@ -19,7 +19,7 @@ from sidecar.audit.store.run import run_log_store
 from sidecar.audit.store.tokens import service_token
 from sidecar.cli.audit import stored_logs
 from sidecar.cli.main import main
-from sidecar.cli.options.journal_options import format_time
+from sidecar.core.wording import format_time_ms
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.config.read import read_log_store
 from sidecar.terminal import CliError
@@ -184,7 +184,7 @@ async def test_logs_are_listed_by_pod_and_period(served, pod, tmp_path, run):
     await served.post(pod.body())
     await served.post(later.body(pod="models/chat-2\x1b[2J"))
     first, second = sorted(listing.find(served.store.folder), key=lambda log: log.first_ms)
-    between = format_time(first.last_ms + 1)
+    between = format_time_ms(first.last_ms + 1)
 
     def listed(*options):
         found = json.loads(run("audit", "list", tmp_path, "-o", "json", *options))

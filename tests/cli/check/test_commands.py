@@ -14,7 +14,7 @@ from sidecar.cli.check import commands, service_checks
 from sidecar.cli.check.deployment import look_at
 from sidecar.cli.check.observation import Sender
 from sidecar.cli.options.peer_options import PeerOptions
-from sidecar.deployment.finding import list_names
+from sidecar.core.wording import list_few_names
 from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.deployment.local_fleet.fleet import Fleet, running
 from sidecar.runtime.config.sections import Address
@@ -157,7 +157,7 @@ def test_many_closed_gates_take_one_line(deployment):
     body = msgspec.structs.replace(sender.body, state="contained", reasons=("EG102",))
     deployment.fleet.sidecars = {f"pod-{number}": Sender(body, 0) for number in range(100)}
     (line,) = problems(deployment, "sidecars").splitlines()
-    assert list_names(deployment.fleet.sidecars) in line
+    assert list_few_names(deployment.fleet.sidecars) in line
     assert "and 95 more See: epochgate explain EG102" in line
 
 

@@ -1,7 +1,5 @@
 """Audit records as single lines of text."""
 
-import pytest
-
 from sidecar.cli.options import journal_options
 from sidecar.core.log import record
 from sidecar.core.log.record import StateChangeRecord
@@ -31,11 +29,3 @@ def test_control_characters_are_spelled_out() -> None:
     line_of = journal_options.format_record(said)
     assert line_of.isprintable()
     assert line_of.isascii()
-
-
-@pytest.mark.parametrize(
-    ("wall_ms", "said"),
-    [(0, "1970-01-01T00:00:00.000Z"), (2**53 - 1, "9007199254740991ms")],
-)
-def test_times_after_the_year_9999_are_numbers(wall_ms: int, said: str) -> None:
-    assert journal_options.format_time(wall_ms) == said

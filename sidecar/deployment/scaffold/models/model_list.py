@@ -12,11 +12,11 @@ from msgspec import UNSET
 
 from sidecar.core.request.model_names import Spelling
 from sidecar.core.rules.served_models import ModelName, ServedModelBody
+from sidecar.core.wording import FEW_NAMES, list_names
 
 ENTRIES_MAX = 500
 MAX_BYTES = 128 * 1024  # as JSON; several routes can have the list, and `up` keeps two copies
 UNKNOWN = ""  # no entry has this name, so an entry that uses it is left out
-_NAMES_SHOWN = 5
 
 
 @dataclass(slots=True)
@@ -54,10 +54,10 @@ class ModelList(msgspec.Struct, frozen=True):
         if not self.models:
             return f"not listed, because {self.remark}"
         shown = [
-            one.name + (f" (also {_shorten(one.aliases)})" if one.aliases else "")
+            one.name + (f" (also {list_names(one.aliases, FEW_NAMES)})" if one.aliases else "")
             for one in self.models
         ]
-        text = _shorten(shown) + (", whatever a request names" if self.is_only else "")
+        text = list_names(shown, FEW_NAMES) + (", whatever a request names" if self.is_only else "")
         return f"{text}; {self.remark}" if self.remark else text
 
 
@@ -141,8 +141,3 @@ def _can_sign(name: str) -> bool:
     except (ValueError, msgspec.ValidationError):
         return False
     return True
-
-
-def _shorten(names: Sequence[str]) -> str:
-    more = len(names) - _NAMES_SHOWN
-    return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more} more" if more > 0 else "")
