@@ -90,7 +90,7 @@ def quorum(deployment: Deployment) -> Iterator[Finding]:
     """Enough peers answer and receive beats, and one more of them may fail."""
     fleet, sidecar = deployment.fleet, deployment.files.sidecar
     signed = fleet.trust.body.quorum
-    needed = max(signed.r, signed.w, sidecar.runtime.sync.quorum if sidecar else 0)
+    needed = max(signed.r, signed.w, sidecar.sync.quorum if sidecar else 0)
     stale = [
         peer for peer in fleet.servers if fleet.authorities and not _has_beat(deployment, peer)
     ]

@@ -88,15 +88,15 @@ def _is_mirror(deployment: Deployment) -> bool:
 def _only_authorizes(deployment: Deployment) -> bool:
     sidecar = deployment.files.sidecar
     is_running = deployment.local_state is not None
-    return is_running and sidecar is not None and sidecar.gate.proxy.inbound is None
+    return is_running and sidecar is not None and sidecar.proxy.inbound is None
 
 
 def _upstreams(deployment: Deployment) -> list[Address]:
     sidecar, plans = deployment.files.sidecar, deployment.fleet.plans()
     if sidecar is None or deployment.local_state is None or not plans:
         return []
-    if sidecar.gate.proxy.upstream is not None:
-        return [sidecar.gate.proxy.upstream]
+    if sidecar.proxy.upstream is not None:
+        return [sidecar.proxy.upstream]
     raw = plans.get(sidecar.service, plans[""]).routes
     table = canonical.load(raw, routes.RouteTableBody, routes.MAX_BYTES)
     used = (table.upstreams[route.upstream] for route in table.routes)

@@ -138,9 +138,7 @@ def _earlier_addresses(folder: Path) -> tuple[Address | None, tuple[int, ...]]:
     authority = read.read_authority(folder / AUTHORITY_FILE, {}, files=False).config
     listeners = (sidecar.status, authority.status, authority.public or Address(HOST, 0))
     ports = (*(one.port for one in listeners), *(peer.port for peer in authority.peers))
-    return sidecar.gate.proxy.inbound if isinstance(
-        sidecar.gate.proxy.inbound, Address
-    ) else None, ports
+    return sidecar.proxy.inbound if isinstance(sidecar.proxy.inbound, Address) else None, ports
 
 
 def _choose_inbound(fixed: Address | None) -> Address:

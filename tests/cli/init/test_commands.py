@@ -50,9 +50,7 @@ def test_the_console_reads_as_viewer_and_finds_the_log_of_the_sidecar(run, tmp_p
     run("init . --listen 18001")
     sidecar = read.read_sidecar(tmp_path / "sidecar.yaml", {}).config
     console = read.read_console(tmp_path / "console.yaml", {}).config
-    assert [peer.port for peer in console.peers] == [
-        peer.port for peer in sidecar.runtime.sync.peers
-    ]
+    assert [peer.port for peer in console.peers] == [peer.port for peer in sidecar.sync.peers]
     assert {peer.password_file.name for peer in console.peers} == {"viewer"}
     assert console.logs == (sidecar.audit.dir,)
     assert console.authorities == ("http://127.0.0.1:18013", "http://127.0.0.1:18015")
