@@ -120,9 +120,7 @@ def test_the_list_of_commands_imports_none_of_them() -> None:
         "print([m for m in sys.modules if m.startswith('sidecar.cli.') or m in slow])"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout.splitlines()[-1] == (
-        "['sidecar.cli.output', 'sidecar.terminal', 'sidecar.cli.main']"
-    )
+    assert done.stdout.splitlines()[-1] == "['sidecar.cli.main']"
 
 
 def test_a_closed_pipe_causes_no_traceback(tmp_path: Path) -> None:
