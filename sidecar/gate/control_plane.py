@@ -223,7 +223,7 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         draining=shutdown.requested.is_set,
     )  # fmt: skip
     status = await open_status_port(routes, config.status, parts.log, config.proxy.pod_addresses)
-    opened.push_async_callback(status.close)
+    opened.push_async_callback(status.cleanup)
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(parts.audit_log.run())
         jobs = (

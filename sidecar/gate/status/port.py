@@ -3,12 +3,15 @@
 from collections.abc import Mapping
 from dataclasses import replace
 
-from sidecar.gate.status.status_server import StatusServer
+from aiohttp import web
+
+from sidecar.gate import fd_limit
 from sidecar.runtime.config.problem import ConfigError, Problem
 from sidecar.runtime.config.read import Loaded
 from sidecar.runtime.config.sections import Address, SidecarConfig
 from sidecar.runtime.host import pod_network
-from sidecar.runtime.process.ports import log_address, open_port
+from sidecar.runtime.process.ports import listen
+from sidecar.runtime.telemetry import http_server
 from sidecar.runtime.telemetry.logs import Log
 from sidecar.runtime.telemetry.status_port import Routes
 
@@ -33,14 +36,11 @@ def add_pod_ports(
 
 async def open_status_port(
     routes: Routes, address: Address, log: Log, pod_addresses: tuple[str, ...]
-) -> StatusServer:
+) -> web.AppRunner:
     """Open the status port of a sidecar, also at the addresses of its pod, and log its address.
 
     Raises:
         StartError: the port cannot be opened.
     """
-    socks = open_port(address, "status", pod_addresses)
-    server = StatusServer(routes, socks)
-    await server.start()
-    log_address(log, "status", address, socks[0])
-    return server
+    app, limit = http_server.status_application(routes), fd_limit.fit_status_connections()
+    return await listen(app, address, log, pod_addresses=pod_addresses, connections_max=limit)

@@ -1,4 +1,4 @@
-"""The aiohttp server behind every HTTP port of Epochgate except those of a sidecar.
+"""The aiohttp server behind every HTTP port of Epochgate, except those where a gate decides.
 
 aiohttp logs each malformed request with a traceback and with what the client sent, and its response
 repeats those bytes and names the versions of Python and aiohttp. Middleware can't change that,
@@ -12,6 +12,7 @@ import ssl
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 from http import HTTPStatus
+from typing import cast
 
 from aiohttp import web
 from aiohttp.http_exceptions import BadHttpMessage, HttpProcessingError, LineTooLong
@@ -23,10 +24,12 @@ HEADER_BYTES = 8 * 1024  # of one header, unless a port has its own limit
 HEADERS_MAX = 128
 HEAD_BYTES = HEADERS_MAX * HEADER_BYTES  # of all headers, also on a port with its own limit
 LARGER_HEADER_BYTES = web.AppKey("header_bytes", int)  # the limit of one application
+UNANSWERED_BYTES = 32 * 1024  # of all requests that wait on one connection to a sidecar
 
 _Handle = Callable[[web.BaseRequest], Awaitable[web.StreamResponse]]
 _Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _CLIENT_ERRORS = (HttpProcessingError, web.RequestPayloadError)
+_BACKLOG = 1024  # `create_server` would lower that of a listening socket to 100
 _BAD_REQUEST = "Bad Request\n"
 _TOO_LARGE = HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE
 
@@ -129,17 +132,109 @@ class _RequestHandler(web.RequestHandler):
             super().log_exception(*args, **kwargs)
 
 
+class _BoundedHandler(_RequestHandler):
+    """Serves one connection to the status port of a sidecar, whose gate needs the same resources.
+
+    * A connection gets at most one answer in each turn of the event loop, so it cannot delay the
+      gate.
+    * When `connections_max` are open, a new connection replaces the one whose last request is the
+      oldest, whatever it is doing. Other clients therefore cannot keep a probe out.
+    * A client that sends more than `UNANSWERED_BYTES` ahead of the answers gets 400. The limits of
+      aiohttp alone would let each connection hold 32 heads of 1 MiB.
+    * A request that has a body is the last of its connection.
+
+    Args:
+        connections: All open connections of the port, starting with the next one to be replaced.
+    """
+
+    __slots__ = (
+        "_answered",
+        "_connections",
+        "_connections_max",
+        "_has_client_finished",
+        "_unanswered_bytes",
+    )
+
+    def __init__(
+        self,
+        server: web.Server,
+        loop: asyncio.AbstractEventLoop,
+        connections: dict["_BoundedHandler", asyncio.Transport],
+        connections_max: int,
+    ) -> None:
+        super().__init__(server, loop, UNANSWERED_BYTES)
+        self._connections = connections
+        self._connections_max = connections_max
+        self._answered = 0
+        self._unanswered_bytes = 0
+        self._has_client_finished = False
+
+    @property
+    def _owes_answer(self) -> bool:
+        return self._request_count > self._answered
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Serve the new connection. There is always room, because any other can be replaced."""
+        if len(self._connections) >= self._connections_max:
+            # `close` would keep the descriptor until the client has read its answers.
+            self._connections.pop(next(iter(self._connections))).abort()
+        self._connections[self] = cast("asyncio.Transport", transport)  # uvloop's is no subclass
+        super().connection_made(transport)
+
+    def connection_lost(self, exc: BaseException | None) -> None:
+        """Clean up after the connection has closed."""
+        self._connections.pop(self, None)
+        super().connection_lost(exc)
+
+    def data_received(self, data: bytes) -> None:
+        """Parse what the client has sent, unless it is too much."""
+        self._unanswered_bytes += len(data)
+        if self._unanswered_bytes > UNANSWERED_BYTES:
+            self._refuse()
+        else:
+            super().data_received(data)
+
+    def eof_received(self) -> bool:  # type: ignore[override] # asyncio reads the result
+        """Return whether to stay open. Probes such as `nc -N` close their side before they read."""
+        self._has_client_finished = True
+        return self._owes_answer
+
+    def _is_about_size_of_headers(self, error: BaseException) -> bool:  # noqa: ARG002
+        return False  # the text of 431 names the limits of the other ports
+
+    async def finish_response(
+        self, request: web.BaseRequest, resp: web.StreamResponse, start_time: float | None
+    ) -> tuple[web.StreamResponse, bool]:
+        """Send a response, and let the rest of the process run before the next one."""
+        if self in self._connections:
+            self._connections[self] = self._connections.pop(self)
+        if request.body_exists:
+            resp.force_close()
+        result = await super().finish_response(request, resp, start_time)
+        self._answered += 1
+        if not self._owes_answer:
+            self._unanswered_bytes = 0
+        await asyncio.sleep(0)  # from Python 3.12 on, aiohttp answers a pipeline without a pause
+        if self._has_client_finished and not self._owes_answer:
+            self.close()
+        return result
+
+
 class _Site(web.BaseSite):
     """Serves the connections of one listening socket."""
 
-    __slots__ = ("_header_bytes", "_sock")
+    __slots__ = ("_make_handler", "_sock")
 
     def __init__(
-        self, runner: web.AppRunner, sock: socket.socket, tls: ssl.SSLContext | None
+        self,
+        runner: web.AppRunner,
+        sock: socket.socket,
+        tls: ssl.SSLContext | None,
+        make_handler: Callable[[], _RequestHandler],
     ) -> None:
         super().__init__(runner, ssl_context=tls)
         self._sock = sock
-        self._header_bytes = runner.app.get(LARGER_HEADER_BYTES, HEADER_BYTES)
+        self._make_handler = make_handler
 
     @property
     def name(self) -> str:
@@ -149,12 +244,8 @@ class _Site(web.BaseSite):
     async def start(self) -> None:
         """Accept connections."""
         await super().start()
-        loop, server = asyncio.get_running_loop(), self._runner.server
-        assert server is not None
-        self._server = await loop.create_server(
-            lambda: _RequestHandler(server, loop, self._header_bytes),
-            sock=self._sock,
-            ssl=self._ssl_context,
+        self._server = await asyncio.get_running_loop().create_server(
+            self._make_handler, sock=self._sock, ssl=self._ssl_context, backlog=_BACKLOG
         )
 
 
@@ -183,7 +274,8 @@ def handler_of(route: status_port.Route) -> _Handler:
 
     async def handle(request: web.Request) -> web.Response:
         response = route(request.rel_url.raw_query_string, request.headers.get("Accept", ""))
-        return web.Response(status=response.status, body=response.body, headers=response.headers)
+        headers = {"Content-Type": response.content_type}
+        return web.Response(status=response.status, body=response.body, headers=headers)
 
     return handle
 
@@ -203,19 +295,37 @@ async def _set_status_headers(_: web.Request, response: web.StreamResponse) -> N
 
 
 async def serve(
-    app: web.Application, socks: Sequence[socket.socket], tls: ssl.SSLContext | None = None
+    app: web.Application,
+    socks: Sequence[socket.socket],
+    tls: ssl.SSLContext | None = None,
+    *,
+    connections_max: int | None = None,
 ) -> web.AppRunner:
     """Serve an application on sockets that listen already, with TLS if its settings are given.
+
+    A sidecar gives `connections_max` for all sockets together, and gets the limits of
+    `_BoundedHandler` with it.
 
     Returns:
         The runner. It knows the addresses, and its `cleanup()` closes the sockets.
     """
     if _name_server not in app.on_response_prepare:
         app.on_response_prepare.append(_name_server)
-    runner = web.AppRunner(app, handle_signals=False, shutdown_timeout=1)
+    # Without cancellation, a closed connection waits 10 s for the rest of a body, beyond any limit.
+    is_bounded = connections_max is not None
+    runner = web.AppRunner(
+        app, handle_signals=False, shutdown_timeout=1, handler_cancellation=is_bounded
+    )
     await runner.setup()
     assert runner.server is not None
     runner.server.request_handler = partial(_check_expectation, runner.server.request_handler)
+    loop = asyncio.get_running_loop()
+    make_handler: Callable[[], _RequestHandler]
+    if connections_max is None:
+        header_bytes = app.get(LARGER_HEADER_BYTES, HEADER_BYTES)
+        make_handler = partial(_RequestHandler, runner.server, loop, header_bytes)
+    else:
+        make_handler = partial(_BoundedHandler, runner.server, loop, {}, connections_max)
     for sock in socks:
-        await _Site(runner, sock, tls).start()
+        await _Site(runner, sock, tls, make_handler).start()
     return runner

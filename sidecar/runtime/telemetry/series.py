@@ -164,7 +164,7 @@ def _named(labels: tuple[str, ...], values: tuple[str, ...]) -> dict[str, str]:
     return dict(zip(labels, values, strict=False))
 
 
-# Counted by `http_server.py`, and in a sidecar by `status_server.py`.
+# Counted by `http_server.py`.
 INVALID_REQUESTS = Counter(
     "epochgate_port_invalid_requests_total",
     "Requests to the status port or the public port that were not valid HTTP.",

@@ -10,13 +10,11 @@
 * The port is read-only and shows no secrets. It ignores the Host header, never redirects, and sends
   no CORS headers.
 
-`gate/status/status_server.py` serves these routes in a sidecar, and `http_server.py` in the
-other roles.
+`http_server.py` serves these routes.
 """
 
 import json
 from collections.abc import Callable, Mapping
-from http import HTTPStatus
 from typing import Final, NamedTuple
 from urllib.parse import parse_qs
 
@@ -36,12 +34,6 @@ class Response(NamedTuple):
     status: int
     content_type: str
     body: bytes
-
-    @property
-    def headers(self) -> dict[str, str]:
-        """The headers that it has besides `HEADERS`."""
-        methods = {"Allow": "GET,HEAD"} if self.status == HTTPStatus.METHOD_NOT_ALLOWED else {}
-        return {"Content-Type": self.content_type, **methods}
 
 
 Route = Callable[[str, str], Response]  # takes the query as it was sent, and the Accept header
@@ -88,11 +80,6 @@ def build(
         return _as_json(state())
 
     return {"/livez": livez, "/readyz": readyz, "/metrics": scrape, "/v1/state": show_state}
-
-
-def error_response(status: int) -> Response:
-    """Return the response for a path or a method that the port does not have."""
-    return _as_json({"status": status, "error": HTTPStatus(status).phrase}, status)
 
 
 def _as_json(body: Mapping[str, object], status: int = 200) -> Response:

@@ -23,8 +23,8 @@ ABOVE_THE_GATE = (
     "terminal",
 )  # fmt: skip
 NOT_IN_A_PLAIN_SIDECAR = (
-    "aiohttp", "click", "google", "grpc", "http.client", "http.server", "importlib.metadata",
-    "prometheus_client", "redis", "rich", "sidecar.core.issuer", "sidecar.gate.ext_authz",
+    "click", "google", "grpc", "prometheus_client", "redis", "rich", "sidecar.core.issuer",
+    "sidecar.gate.ext_authz",
     "sidecar.gate.workers.worker_supervisor",
     *(f"sidecar.{name}" for name in ABOVE_THE_GATE),
 )  # fmt: skip
@@ -240,7 +240,7 @@ async def test_without_peers_the_sidecar_runs_and_denies_with_a_reason(sidecar: 
     assert sidecar.end() == 0
 
 
-async def test_a_plain_sidecar_imports_no_large_library_and_nothing_once_it_listens(
+async def test_a_plain_sidecar_imports_only_what_it_needs_and_nothing_once_it_listens(
     sidecar: Sidecar,
 ) -> None:
     """Each pod pays for an import. A late one would stall requests, or fail after an upgrade."""
@@ -257,8 +257,16 @@ async def test_a_plain_sidecar_imports_no_large_library_and_nothing_once_it_list
     before, _, after = sidecar.output().partition('"event": "listening"')
     assert IMPORTED.findall(after) == []
     modules = set(IMPORTED.findall(before))
-    assert "sidecar.gate.proxy.server" in modules
+    assert {"sidecar.gate.proxy.server", "aiohttp"} <= modules
     assert [name for name in NOT_IN_A_PLAIN_SIDECAR if name in modules] == []
+
+
+def test_a_worker_does_not_import_the_libraries_of_the_status_port() -> None:
+    command = [sys.executable, "-X", "importtime", "-c", "import sidecar.gate.workers.worker"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=True)
+    modules = set(IMPORTED.findall(done.stderr))
+    assert "sidecar.runtime.telemetry.metrics" in modules
+    assert not modules & {"aiohttp", "prometheus_client"}
 
 
 def test_the_guarantee_is_logged_at_start_in_milliseconds(sidecar: Sidecar) -> None:

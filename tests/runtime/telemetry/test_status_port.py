@@ -1,4 +1,4 @@
-"""The responses of the status port, from the server of a sidecar and that of other roles."""
+"""The responses of the status port, with the limits of a sidecar and without them."""
 
 import logging
 import socket
@@ -7,7 +7,6 @@ import aiohttp
 import pytest
 
 from sidecar.core.reason import Reason
-from sidecar.gate.status.status_server import StatusServer
 from sidecar.runtime.telemetry import http_server, status_port
 
 
@@ -24,7 +23,7 @@ def process():
     return Process()
 
 
-@pytest.fixture(params=["sidecar", "other roles"])
+@pytest.fixture(params=[4, None], ids=["sidecar", "other roles"])
 async def client(request, process):
     routes = status_port.build(
         not_ready=lambda: process.reason,
@@ -32,15 +31,11 @@ async def client(request, process):
         metrics=lambda accept: (b"x 1\n", "text/plain; version=0.0.4; charset=utf-8"),
     )
     sock = socket.create_server(("127.0.0.1", 0))
-    if request.param == "sidecar":
-        server = StatusServer(routes, [sock])
-        await server.start()
-        close = server.close
-    else:
-        close = (await http_server.serve(http_server.status_application(routes), [sock])).cleanup
+    app = http_server.status_application(routes)
+    runner = await http_server.serve(app, [sock], connections_max=request.param)
     async with aiohttp.ClientSession(f"http://127.0.0.1:{sock.getsockname()[1]}") as session:
         yield session
-    await close()
+    await runner.cleanup()
 
 
 async def test_a_sidecar_that_never_had_a_lease_is_alive_but_not_ready(client):

@@ -1,6 +1,6 @@
-"""What connections have in common on which the sidecar answers each request itself.
+"""The base of a connection on which the sidecar answers each request itself.
 
-These are the connections of `listen.authz.http` and of the status port.
+These are the connections of `listen.authz.http`.
 
 * No request is read while the client does not read its answers.
 * After the last answer, the sidecar reads on until the client closes the connection or sends

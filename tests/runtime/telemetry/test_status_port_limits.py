@@ -1,6 +1,6 @@
 """The status port of a sidecar, with unusual and hostile clients on real sockets.
 
-`tests/runtime/telemetry/test_status_port.py` has the ordinary requests.
+`test_status_port.py` has the ordinary requests.
 """
 
 import asyncio
@@ -8,9 +8,7 @@ import socket
 
 import pytest
 
-from sidecar.gate.proxy.http1 import answering_connection
-from sidecar.gate.status import status_server
-from sidecar.gate.status.status_server import StatusServer
+from sidecar.runtime.telemetry import http_server
 from sidecar.runtime.telemetry.series import INVALID_REQUESTS
 from sidecar.runtime.telemetry.status_port import Response
 
@@ -27,11 +25,11 @@ class Port:
         self.answered = []
         self.writers = []
         self.sock = socket.create_server(("127.0.0.1", 0))
-        self.server = StatusServer({"/livez": self._livez, "/large": self._large}, [self.sock])
+        self.app = http_server.status_application({"/livez": self._livez, "/large": self._large})
 
     def _livez(self, query, accept):
         self.answered.append(query or "livez")
-        return Response(200, "text/plain", accept.encode("latin-1") + b"ok.")
+        return Response(200, "text/plain", accept.encode(errors="surrogateescape") + b"ok.")
 
     def _large(self, _query, _accept):
         self.answered.append("large")
@@ -54,14 +52,13 @@ class Port:
 
 
 @pytest.fixture
-async def port(monkeypatch):
-    monkeypatch.setattr(status_server, "CONNECTIONS_MAX", CONNECTIONS)
+async def port():
     made = Port()
-    await made.server.start()
+    runner = await http_server.serve(made.app, [made.sock], connections_max=CONNECTIONS)
     yield made
     for writer in made.writers:
         writer.transport.abort()
-    await made.server.close()
+    await runner.cleanup()
 
 
 MALFORMED = {
@@ -71,6 +68,8 @@ MALFORMED = {
     "host": b"GET /livez HTTP/1.1\r\nHost: secret\x01\r\n\r\n",
     "long target": b"GET /" + b"secret" * 2000 + b" HTTP/1.1\r\n\r\n",
     "endless head": b"GET / HTTP/1.1\r\n" + b"A: secret\r\n" * 4000,
+    "many headers": b"GET / HTTP/1.1\r\n" + b"A: secret\r\n" * 200 + b"\r\n",
+    "large headers": LIVEZ[:-2] + (b"A: " + b"secret" * 1000 + b"\r\n") * 6,
     "address": b"GET http://[secret/ HTTP/1.1\r\nHost: a\r\n\r\n",
     "expectation": b"GET /livez HTTP/1.1\r\nHost: a\r\nExpect: \xffsecret\r\n\r\n",
 }
@@ -82,7 +81,7 @@ async def test_a_malformed_request_gets_a_plain_400_and_is_counted_but_not_logge
 ):
     before = INVALID_REQUESTS.values[()]
     head, _, body = (await port.last_response(MALFORMED[fault])).partition(b"\r\n\r\n")
-    assert head.startswith(b"HTTP/1.1 400 Bad Request\r\n")
+    assert head.split()[1] == b"400"
     assert (body, b"secret" in head) == (b"Bad Request\n", False)
     assert caplog.records == []
     assert INVALID_REQUESTS.values[()] == before + 1
@@ -94,19 +93,9 @@ async def test_a_request_in_a_body_is_not_answered(port):
     assert port.answered == []
 
 
-async def test_a_client_that_never_closes_after_its_last_answer_is_dropped(port, monkeypatch):
-    monkeypatch.setattr(answering_connection, "LINGER_S", 0.01)
-    lost = asyncio.Event()
-    monkeypatch.setattr(
-        answering_connection.AnsweringConnection, "connection_lost", lambda *_: lost.set()
-    )
-    await port.last_response(b"GET /livez HTTP/1.0\r\n\r\n")
-    await asyncio.wait_for(lost.wait(), LIMIT_S)
-
-
 async def test_a_health_check_with_http_1_0_needs_no_host_and_is_closed(port):
     response = await port.last_response(b"GET /livez HTTP/1.0\r\nACCEPT: \xe4\r\n\r\n")
-    assert response.startswith(b"HTTP/1.1 200 ")
+    assert response.startswith(b"HTTP/1.0 200 ")
     assert response.endswith(b"\r\n\r\n\xe4ok.")
 
 
@@ -143,3 +132,29 @@ async def test_a_probe_is_served_while_other_clients_hold_all_connections(sent, 
         await port.send(sent)
     await port.probe()
     assert await asyncio.wait_for(oldest.read(), LIMIT_S) == b""
+
+
+async def test_the_connection_with_the_oldest_request_is_replaced(port):
+    (reader, writer), (second, _), *_ = [await port.probe() for _ in range(CONNECTIONS)]
+    for _ in range(2):
+        writer.write(LIVEZ)
+        await asyncio.wait_for(reader.readuntil(b"ok."), LIMIT_S)
+        await port.probe()
+    assert await asyncio.wait_for(second.read(), LIMIT_S) == b""
+
+
+async def test_the_limit_on_bytes_starts_again_after_each_answer(port):
+    reader, writer = await port.probe()
+    for _ in range(5):
+        writer.write(LIVEZ[:-2] + b"Cookie: " + b"a" * 20_000 + b"\r\n\r\n")
+        await asyncio.wait_for(reader.readuntil(b"ok."), LIMIT_S)
+
+
+async def test_a_closed_connection_does_not_wait_for_the_rest_of_its_body(port):
+    before = asyncio.all_tasks()
+    reader, writer = await port.send(LIVEZ[:-2] + b"Content-Length: 9\r\n\r\na")
+    await asyncio.wait_for(reader.readuntil(b"ok."), LIMIT_S)
+    tasks = asyncio.all_tasks() - before
+    writer.close()
+    _, pending = await asyncio.wait(tasks, timeout=LIMIT_S)
+    assert not pending
