@@ -46,7 +46,7 @@ from sidecar.runtime.process.start import begin_start, finish_start
 from sidecar.runtime.process.start_error import StartError
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.peer_failures import CeremonyError, explain_failures
-from sidecar.runtime.telemetry import authority_metrics, http_server, logs, status_port
+from sidecar.runtime.telemetry import authority_metrics, exposition, http_server, logs, status_port
 from sidecar.runtime.telemetry.certificates import tls_servers
 from sidecar.runtime.telemetry.expiry_watch import ExpiryWatch
 from sidecar.runtime.telemetry.logs import Log
@@ -198,7 +198,7 @@ def _status_app(
     routes = status_port.build(
         not_ready=lambda: None if driver.status.is_ready else Reason.NOT_SYNCED,
         state=lambda: state(describe()),
-        metrics=metrics.render,
+        metrics=partial(exposition.render, metrics),
         draining=shutdown.requested.is_set,
     )
     others = {path: route for path, route in routes.items() if path != state_route.PATH}

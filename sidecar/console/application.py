@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from aiohttp import web
 
@@ -17,7 +18,7 @@ from sidecar.console.server.context import Context, Part
 from sidecar.console.server.guard import Guard
 from sidecar.console.server.metrics import ConsoleMetrics
 from sidecar.console.server.streams import Streams
-from sidecar.runtime.telemetry import http_server, status_port
+from sidecar.runtime.telemetry import exposition, http_server, status_port
 
 BODY_MAX_BYTES = 16 * 1024  # the only body is the form with the token
 HEADER_MAX_BYTES = 64 * 1024  # sign-in proxies pass on their large cookies
@@ -86,7 +87,7 @@ class Console:
                 "version": __version__,
                 "has_quorum": peers.has_quorum,
             },
-            metrics=metrics.render,
+            metrics=partial(exposition.render, metrics),
             draining=lambda: self._is_ending,
         )
         handlers = {path: http_server.handler_of(route) for path, route in status.items()}

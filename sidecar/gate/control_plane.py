@@ -39,7 +39,7 @@ from sidecar.runtime.process.network import open_peers
 from sidecar.runtime.process.signals import Shutdown
 from sidecar.runtime.process.start import begin_start, finish_start
 from sidecar.runtime.process.trust_file import TrustFileWatch
-from sidecar.runtime.telemetry import logs, status_port
+from sidecar.runtime.telemetry import exposition, logs, status_port
 from sidecar.runtime.telemetry.certificates import tls_servers
 from sidecar.runtime.telemetry.expiry_watch import ExpiryWatch, InForce
 from sidecar.runtime.telemetry.logs import Log
@@ -158,7 +158,7 @@ class ControlPlane:
         """Return the response to /metrics and its media type."""
         self.data_plane.update_metrics()
         self.parts.metrics.snapshot = self.effective_snapshot()
-        return self.parts.metrics.render(accept)
+        return exposition.render(self.parts.metrics, accept)
 
 
 async def run_control_plane(

@@ -39,7 +39,7 @@ class Requests(Protocol):
         """Number of refused requests by reason."""
 
 
-class LogStoreMetrics(process_metrics.ProcessMetrics):
+class LogStoreMetrics:
     """All metrics of one log store.
 
     Args:

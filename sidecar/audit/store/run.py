@@ -5,6 +5,7 @@ import os
 import sys
 from collections.abc import Callable
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 from aiohttp import web
@@ -26,7 +27,7 @@ from sidecar.runtime.process.ports import listen
 from sidecar.runtime.process.signals import Shutdown
 from sidecar.runtime.process.start import finish_start
 from sidecar.runtime.process.start_error import StartError, system_message
-from sidecar.runtime.telemetry import http_server, logs, status_port
+from sidecar.runtime.telemetry import exposition, http_server, logs, status_port
 from sidecar.runtime.telemetry.logs import Log
 
 DELETE_PERIOD_S = 60.0
@@ -91,7 +92,7 @@ def _make_app(store: Store, receiver: Receiver, shutdown: Shutdown) -> web.Appli
     routes = status_port.build(
         not_ready=lambda: None,
         state=state,
-        metrics=LogStoreMetrics(store, receiver).render,
+        metrics=partial(exposition.render, LogStoreMetrics(store, receiver)),
         draining=shutdown.requested.is_set,
     )
     app = http_server.status_application(routes)

@@ -9,7 +9,7 @@ from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Counter, Gauge, M
 _PREFIX = "epochgate_console_"
 
 
-class ConsoleMetrics(process_metrics.ProcessMetrics):
+class ConsoleMetrics:
     """All metrics of one console.
 
     Args:

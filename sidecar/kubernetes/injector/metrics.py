@@ -15,7 +15,7 @@ from sidecar.runtime.telemetry.series import (
 RESULTS = ("injected", "unchanged", "refused", "invalid", "overloaded")
 
 
-class InjectorMetrics(process_metrics.ProcessMetrics):
+class InjectorMetrics:
     """All metrics of one injector."""
 
     def __init__(self) -> None:

@@ -5,6 +5,7 @@ import os
 import ssl
 import sys
 from contextlib import AsyncExitStack
+from functools import partial
 from pathlib import Path
 
 from aiohttp import web
@@ -22,7 +23,7 @@ from sidecar.runtime.process.ports import listen
 from sidecar.runtime.process.sockets import open_sockets
 from sidecar.runtime.process.start import finish_start
 from sidecar.runtime.process.start_error import StartError, system_message
-from sidecar.runtime.telemetry import http_server, logs, status_port
+from sidecar.runtime.telemetry import exposition, http_server, logs, status_port
 from sidecar.runtime.telemetry.logs import Log
 
 
@@ -46,7 +47,7 @@ async def run_injector(path: Path) -> None:
     status = status_port.build(
         not_ready=lambda: None,
         state=lambda: {"role": "injector", "version": __version__},
-        metrics=metrics.render,
+        metrics=partial(exposition.render, metrics),
         draining=shutdown.requested.is_set,
     )
     async with AsyncExitStack() as ports:

@@ -51,7 +51,7 @@ class Figures(Protocol):
     clock_offset_ms: int | None
 
 
-class AuthorityMetrics(process_metrics.ProcessMetrics):
+class AuthorityMetrics:
     """All metrics of one authority.
 
     Args:

@@ -54,7 +54,7 @@ LEVELS = ("debug", "info", "warning", "error")
 _MS_PER_S = 1000
 
 
-class Metrics(process_metrics.ProcessMetrics):
+class Metrics:
     """All metrics of one sidecar.
 
     Args:

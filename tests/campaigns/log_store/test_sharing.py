@@ -15,6 +15,7 @@ from sidecar.audit.store.tokens import Tokens, service_token
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.config.read import read_log_store
 from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import exposition
 from tests.campaigns.log_store.parts import MASTER, TOKEN, Pod, assert_complete, files_of
 from tests.campaigns.log_store.test_retention import HOUR_MS, make_old
 from tests.runtime.config import builders
@@ -105,7 +106,7 @@ async def test_a_flood_leaves_room_for_a_larger_service_a_new_one_and_older_logs
     assert served.store.deleted_bytes == 0
     (said,) = served.said("refused")
     assert (said["service"], "kept for others" in said["why"]) == ("chat", True)
-    metrics = LogStoreMetrics(served.store, served.receiver).render("")[0].decode()
+    metrics = exposition.render(LogStoreMetrics(served.store, served.receiver), "")[0].decode()
     assert 'refused_batches_total{reason="share"} 1.0' in metrics
     assert 'service_bytes{service="search"}' in metrics
     shipper = await start("chat", 40).ship(served, until_problem=True)

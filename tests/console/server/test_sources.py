@@ -13,6 +13,7 @@ from sidecar.core.objects.trust import Revoked, Role
 from sidecar.core.peers import redis_keys
 from sidecar.core.peers.fault import PeerError
 from sidecar.runtime.host import clock
+from sidecar.runtime.telemetry import exposition
 from tests.console.server.served import serve, until
 from tests.support import builders
 from tests.support.valkey import ValkeyServer
@@ -136,7 +137,10 @@ async def test_the_time_of_the_last_quorum_stands_still_until_the_peers_return(h
             assert sources["heard_ms"] <= stopped_ms < sources["now_ms"]
             assert [peer["up"] for peer in sources["peers"]] == [False, False, True]
             assert sources["peers"][0]["problem"]
-            assert b"console_has_quorum 0" in ConsoleMetrics(watcher, int, {}).render("")[0]
+            assert (
+                b"console_has_quorum 0"
+                in exposition.render(ConsoleMetrics(watcher, int, {}), "")[0]
+            )
             assert await served.status("/readyz") == 200
         finally:
             hand.valkeys[0].start()

@@ -19,7 +19,7 @@ from sidecar.runtime.config.read import read_sidecar
 from sidecar.runtime.config.sections import Audit
 from sidecar.runtime.host import clock
 from sidecar.runtime.host.signer import FileSigner
-from sidecar.runtime.telemetry import logs
+from sidecar.runtime.telemetry import exposition, logs
 from sidecar.runtime.telemetry.metrics import Metrics
 from tests.runtime.config import builders as config_builders
 
@@ -92,7 +92,7 @@ async def test_digests_are_shown_and_each_change_is_logged_and_recorded_once(rig
     assert len({json.dumps(record) for record in rig.records()}) == len(rig.records())
     events = [json.loads(line) for line in rig.lines.getvalue().splitlines()]
     assert [line["models"] for line in events if line["event"] == "measured"][-1] == found["models"]
-    shown, _ = rig.metrics.render("")
+    shown, _ = exposition.render(rig.metrics, "")
     assert b"epochgate_integrity_measured_timestamp_seconds 1" in shown
 
 

@@ -23,8 +23,7 @@ ABOVE_THE_GATE = (
     "terminal",
 )  # fmt: skip
 NOT_IN_A_PLAIN_SIDECAR = (
-    "click", "google", "grpc", "prometheus_client", "redis", "rich", "sidecar.core.issuer",
-    "sidecar.gate.ext_authz",
+    "click", "google", "grpc", "redis", "rich", "sidecar.core.issuer", "sidecar.gate.ext_authz",
     "sidecar.gate.workers.worker_supervisor",
     *(f"sidecar.{name}" for name in ABOVE_THE_GATE),
 )  # fmt: skip
@@ -257,7 +256,7 @@ async def test_a_plain_sidecar_imports_only_what_it_needs_and_nothing_once_it_li
     before, _, after = sidecar.output().partition('"event": "listening"')
     assert IMPORTED.findall(after) == []
     modules = set(IMPORTED.findall(before))
-    assert {"sidecar.gate.proxy.server", "aiohttp"} <= modules
+    assert {"sidecar.gate.proxy.server", "aiohttp", "prometheus_client"} <= modules
     assert [name for name in NOT_IN_A_PLAIN_SIDECAR if name in modules] == []
 
 

@@ -4,12 +4,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from sidecar.authority.issuer_driver import IssuerStatus
 from sidecar.core.objects.beat import FleetSummary
+from sidecar.runtime.telemetry import exposition
 from sidecar.runtime.telemetry.authority_metrics import AuthorityMetrics, peer_lines, state
 from tests.runtime.telemetry.test_logs import Lines
 
 
 def scrape(metrics: AuthorityMetrics) -> dict[tuple[str, ...], float]:
-    body, content_type = metrics.render("")
+    body, content_type = exposition.render(metrics, "")
     assert content_type.startswith("text/plain")
     return {
         (sample.name, *sample.labels.values()): sample.value

@@ -11,7 +11,7 @@ from aiohttp import web
 
 from sidecar.audit.store.log_store_metrics import LogStoreMetrics
 from sidecar.console.server.metrics import ConsoleMetrics
-from sidecar.runtime.telemetry import http_server
+from sidecar.runtime.telemetry import exposition, http_server
 from sidecar.runtime.telemetry.series import INVALID_REQUESTS
 from tests.support.paths import ROOT
 
@@ -131,4 +131,4 @@ def test_the_console_and_the_log_store_show_the_count():
     )
     requests = SimpleNamespace(refused={}, shared_token_requests=0)
     for metrics in (ConsoleMetrics(peers, lambda: 0, {}), LogStoreMetrics(store, requests)):
-        assert b"\nepochgate_port_invalid_requests_total " in metrics.render("")[0]
+        assert b"\nepochgate_port_invalid_requests_total " in exposition.render(metrics, "")[0]

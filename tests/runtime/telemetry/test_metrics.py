@@ -19,6 +19,7 @@ from sidecar.core.reason import Reason
 from sidecar.core.rules.evaluation_context import Workload
 from sidecar.core.rules.policy import MAX_BYTES, Policy
 from sidecar.core.rules.policy import parse as parse_policy
+from sidecar.runtime.telemetry import exposition
 from sidecar.runtime.telemetry.metrics import SCOPES, Metrics
 from sidecar.runtime.telemetry.series import INVALID_REQUESTS, Buckets
 from tests.support import builders
@@ -55,7 +56,7 @@ def running() -> Snapshot:
 
 def scrape(metrics: Metrics, accept: str = "") -> Mapping[tuple[str, ...], float]:
     """Name and label values (labels in alphabetical order) -> value."""
-    body, _ = metrics.render(accept)
+    body, _ = exposition.render(metrics, accept)
     return {
         (sample.name, *sample.labels.values()): sample.value
         for family in text_string_to_metric_families(body.decode())
@@ -164,7 +165,7 @@ def test_the_remaining_lease_is_the_smaller_value_of_both_clocks() -> None:
     ],
 )
 def test_the_form_follows_the_accept_header(accept: str, content_type: str) -> None:
-    body, said = Metrics(Clock()).render(accept)
+    body, said = exposition.render(Metrics(Clock()), accept)
     assert said.startswith(content_type)
     assert b"epochgate_build_info" in body
 
