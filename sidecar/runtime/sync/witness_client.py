@@ -11,7 +11,8 @@ Source: C2SP tlog-witness.
 import hashlib
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+
+import aiohttp
 
 from sidecar.core import escape
 from sidecar.core.log import note, tlog_witness
@@ -20,9 +21,6 @@ from sidecar.core.reason import ProtocolError
 from sidecar.runtime.config.credential_files import TlsFiles
 from sidecar.runtime.host import credentials
 from sidecar.runtime.host.credentials import CredentialError
-
-if TYPE_CHECKING:
-    import aiohttp
 
 TIMEOUT_S = 3.0
 MAX_BYTES = note.MAX_BYTES
@@ -52,10 +50,8 @@ class WitnessReply:
     is_inconsistent: bool = False
 
 
-def open_session() -> "aiohttp.ClientSession":
+def open_session() -> aiohttp.ClientSession:
     """Return a session for requests to witnesses. The caller has to close it."""
-    import aiohttp  # noqa: PLC0415 (it needs 10 MiB, and most sidecars have no witnesses)
-
     # Compression is off, because a small response could expand to any size. Cookies are ignored, so
     # that one witness can't put text into the requests to another.
     return aiohttp.ClientSession(
@@ -72,7 +68,7 @@ class WitnessClient:
         session: The session from `open_session`.
     """
 
-    def __init__(self, url: str, session: "aiohttp.ClientSession") -> None:
+    def __init__(self, url: str, session: aiohttp.ClientSession) -> None:
         self.url = url.rstrip("/")
         self._session = session
         self._tls = credentials.shared(TlsFiles()) if url.startswith("https:") else None
@@ -119,8 +115,6 @@ class WitnessClient:
         return response
 
     async def _request(self, method: str, path: str, body: bytes | None) -> tuple[int, bytes, str]:
-        import aiohttp  # noqa: PLC0415 (`open_session` has loaded it)
-
         timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         try:
             tls = True if self._tls is None else await self._tls.current()
