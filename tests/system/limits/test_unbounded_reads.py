@@ -45,6 +45,7 @@ EXCEPTIONS = {
     "console/proofs/viewer.py": _SHIPPED,
     "console/report/maker.py": "reads one line from the process that has started it",
     "console/server": _SHIPPED,
+    "explain/data_files.py": _SHIPPED,
     "fence/guard.py": "reads the key that the sidecar of its pod has written",
     "gate/integrity/file_digests.py": _SHIPPED,
     "authority/governance/folder.py": _OWN_STATE,
