@@ -27,7 +27,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 from sidecar.core.decision.gate import Gate
-from tests import builders
+from tests.support import builders
 from tests.audit import journals
 
 journal = journals.open_journal(Path(sys.argv[1]), 200_000)

@@ -114,7 +114,7 @@ def test_nothing_to_add_is_a_usage_error(folder: Path) -> None:
 PROGRAM = """
 import sys
 from pathlib import Path
-from sidecar import signer
+from sidecar.runtime.host import signer
 key = signer.load(Path(sys.argv[1]))
 if sys.argv[2:] == ["--public"]:
     print(key.public.hex())

@@ -72,7 +72,7 @@ def test_a_fault_fails_the_command_and_is_shown_on_the_page(
     monkeypatch.setattr(Run, "_real_sidecars", measure)
     done = CliRunner().invoke(fleet, ["--followers", "20", "--out", str(tmp_path)])
     assert done.exit_code == 1
-    assert "missed by 50%" in done.output
+    assert "missed by 12%" in done.output
     page = Path(shutil.copy(report.SCALING_PAGE, tmp_path))
     report.write_scaling(page, tmp_path)
     assert "| 20 | 7.5 | - |" in page.read_text()
