@@ -49,7 +49,7 @@ async def test_a_connection_carries_many_requests_however_their_bytes_are_split(
             assert (await read_reply(client)).verdict == "permit"
         client.send(chunked[20:])
         assert (await read_reply(client)).verdict == "permit"
-        assert servers.world.recorder.decisions[-1][1].model == b"good"
+        assert servers.world.recorder.decisions[-1][1].invocation.models == (b"good",)
 
 
 async def test_a_proxy_that_expects_100_continue_gets_it():
