@@ -171,7 +171,8 @@ back_and_forth_turn = [False]
 
 @produces(Reason.TELEMETRY_GAP)
 async def test_an_acknowledgement_of_an_older_report_is_reported(world: World) -> None:
-    cover = covered(world)
+    # Without this demand, proofs are read only every few seconds, perhaps always in the same turn.
+    cover = covered(world, **demands(max_unacked_ms=20_000))
     await world.open()
     cover.choose = back_and_forth
     await world.until_cause("EG502")
