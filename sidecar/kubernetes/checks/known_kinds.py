@@ -16,7 +16,8 @@ _INERT: dict[str, tuple[str, ...] | None] = {
     "rbac.authorization.k8s.io": None, "scheduling.k8s.io": None, "storage.k8s.io": None,
     "networking.k8s.io": ("NetworkPolicy", "IngressClass"),
     "monitoring.coreos.com": ("ServiceMonitor", "PodMonitor", "PrometheusRule"),
-    "cert-manager.io": ("Certificate",), "bitnami.com": ("SealedSecret",),
+    # The pods of an issuer answer only its challenges, and `certificates.py` judges these.
+    "cert-manager.io": ("Certificate", "Issuer", "ClusterIssuer"), "bitnami.com": ("SealedSecret",),
     "external-secrets.io": ("ExternalSecret", "SecretStore", "ClusterSecretStore"),
     # Only an InferenceService that uses a runtime starts pods.
     "serving.kserve.io": ("ServingRuntime", "ClusterServingRuntime"),

@@ -10,11 +10,13 @@ from sidecar.core.wording import list_few_names
 from sidecar.deployment.finding import Finding
 from sidecar.deployment.inventory import Inventory, table_at, tables_at, text_at
 from sidecar.kubernetes.checks import (
+    certificates,
     installation,
     listeners,
     own_sidecar,
     pod_rules,
     resource_limits,
+    server_options,
     unknown_objects,
     workload,
 )
@@ -100,6 +102,7 @@ def workloads(inventory: Inventory) -> Iterator[Finding]:
     gated = [one for one in found if namespaces.get(one.document.namespace).is_gated]
     yield from _shared_names([one for one in gated if not pod_shape.check_shape(one.pod)])
     yield from unknown_objects.findings(inventory, found)
+    yield from certificates.findings(inventory, namespaces)
     for verdict in (_GATED, _OWN_SIDECAR, _OTHER):
         if verdict in sound:
             yield Finding("ok", f"{verdict.text}: {list_few_names(sound[verdict])}")
@@ -272,6 +275,8 @@ class _WorkloadCheck:
         """Yield what the policy admits, although it is probably a mistake."""
         excluded = pod_rules.excluded_ports(pod)
         yield from self._exclusion_problems(excluded)
+        yield from self._ray_worker_ports(excluded)
+        yield from self._background_work()
         yield from self._tls_ports(pod, excluded)
         if resources.is_guaranteed(self._pod) and not resources.is_guaranteed(pod):
             advice = "Make requests equal limits in the chart's values sidecar.resources and "
@@ -324,6 +329,28 @@ class _WorkloadCheck:
                 "and set services.NAME.multiNode in the chart.",
             )
 
+    def _ray_worker_ports(self, excluded: list[str]) -> Iterator[_Verdict]:
+        # Without excluded ports, Ray runs within one pod, or `_exclusion_problems` has warned.
+        for container in containers(self._pod) if excluded else ():
+            if port := server_options.gated_ray_worker_port(container, excluded):
+                yield _Verdict(
+                    "warning",
+                    "has workers of Ray that other pods cannot reach, because the container "
+                    f"{container['name']} gives them the port {port}, which is not excluded",
+                    f"Start Ray with `{server_options.RAY_WORKER_OPTIONS}`, and list these ports "
+                    f"in {names.EXCLUDE_ANNOTATION}.",
+                )
+
+    def _background_work(self) -> Iterator[_Verdict]:
+        for container in containers(self._pod):
+            if setting := server_options.response_store(container):
+                yield _Verdict(
+                    "warning",
+                    "may go on generating during a halt, because the container "
+                    f"{container['name']} has {setting}, which permits background responses",
+                    "Remove this setting, or cancel such responses at the server when you halt.",
+                )
+
     def _excluded_serving_ports(self, excluded: list[str]) -> list[int]:
         """Return the excluded ports that are those of the service itself."""
         template = self._release.template
@@ -374,7 +401,8 @@ class _WorkloadCheck:
             text = f"has the gate, but nothing requires it: {self._lack_of_label()}"
             yield from list(self._injected_gate_problems()) or [_Verdict("warning", text, advice)]
         elif gate := own_sidecar.find_gate(self._pod):
-            yield from self._own_sidecar_problems(gate) or [_OWN_SIDECAR]
+            problems = [*self._own_sidecar_problems(gate), *self._background_work()]
+            yield from problems or [_OWN_SIDECAR]
         elif proxy := text_at(self._pod, "metadata", "annotations", GATED_BY):
             yield _Verdict(
                 "skipped", f"has no gate of its own, and says that it is gated by {proxy}"
