@@ -5,7 +5,7 @@ import asyncio
 import aiohttp
 import pytest
 
-from sidecar.gate import account_wait
+from sidecar.gate import account_wait, run
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.config.sources.pod_account import VARIABLE
 from tests.runtime.config.sources.test_pod_account import CONFIG
@@ -29,9 +29,16 @@ async def test_the_sidecar_is_alive_and_unready_until_it_has_its_password(file, 
         opened.set_result(await open_port(*arguments))
         return opened.result()
 
+    async def start(loaded, *_, **__):
+        started.append(loaded.config)
+
+    started = []
     monkeypatch.setattr(account_wait, "open_status_port", watched)
+    monkeypatch.setattr(run, "run_control_plane", start)
     async with asyncio.timeout(10), aiohttp.ClientSession() as session:
-        reading = asyncio.create_task(account_wait.read_when_ready(file))
+        reading = asyncio.create_task(run.run_sidecar(file))
+        await asyncio.wait([reading, opened], return_when=asyncio.FIRST_COMPLETED)
+        assert not reading.done(), reading.exception()
         url = f"http://127.0.0.1:{(await opened).addresses[0][1]}"
         async with (
             session.get(f"{url}/livez") as alive,
@@ -41,7 +48,8 @@ async def test_the_sidecar_is_alive_and_unready_until_it_has_its_password(file, 
             assert "epochgate cluster credentials" in (await ready.json())["problem"]
         assert not reading.done()
         (file.parent / "own").write_text("late\n")
-        assert (await reading).config.sync.peers[0].password == "late"
+        await reading
+    assert [config.sync.peers[0].password for config in started] == ["late"]
     assert not opened.result().addresses
 
 

@@ -64,9 +64,12 @@ def test_an_ungated_pod_that_may_be_a_server_is_unknown(fields):
     assert problems(model(**fields)).startswith("unknown")
 
 
-def test_a_ray_service_is_a_server_and_a_runtime_is_none():
+def test_a_ray_service_is_a_server():
     ray = custom("ray.io", "RayService", head={"template": model()})
     assert problems(ray).startswith("failed: RayService models/a (a.yaml:1) passes ungated")
+
+
+def test_a_runtime_of_kserve_is_no_server():
     containers = model(image="kserve/huggingfaceserver")["spec"]
     assert problems(custom("serving.kserve.io", "ClusterServingRuntime", **containers)) == ""
 

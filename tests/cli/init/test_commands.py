@@ -232,22 +232,42 @@ def test_the_values_open_the_port_for_metrics_but_none_that_may_be_ungated(
     assert ("use port 8001 too" in printed) == (options == "triton")
 
 
-def test_units_survive_a_killed_worker_and_stop_in_order_and_by_name(run, tmp_path):
-    printed = run("init . --for systemd --domain prod --service chat").stdout
-    after = {}
-    for file in tmp_path.glob("systemd/*.service"):
-        assert "\nOOMPolicy=continue\n" in file.read_text()
-        after[file.name] = set(re.findall(r"epochgate-prod-\S+\.service", file.read_text()))
+@pytest.fixture
+def units(run, tmp_path):
+    """The text of each unit that `init` writes."""
+    run("init . --for systemd --domain prod --service chat")
+    return {file.name: file.read_text() for file in tmp_path.glob("systemd/*.service")}
+
+
+def earlier_units(units):
+    return {name: set(re.findall(r"epochgate-prod-\S+\.service", units[name])) for name in units}
+
+
+def test_units_survive_a_killed_worker(units):
+    assert {"\nOOMPolicy=continue\n" in text for text in units.values()} == {True}
+
+
+def test_sidecars_stop_before_authorities_and_these_before_peers(units):
+    after = earlier_units(units)
     peers, authorities = ({name for name in after if kind in name} for kind in ("peer", "auth"))
     assert after == {
         **{name: set() for name in peers},
         **dict.fromkeys(authorities, peers),
         "epochgate-prod-sidecar-chat.service": peers | authorities,
     }
+
+
+def test_the_command_that_stops_a_fleet_names_its_units_in_order(units, tmp_path):
+    after = earlier_units(units)
     stopped = re.search("systemctl stop (.*)", (tmp_path / "README.md").read_text())[1].split()
     assert set(stopped) == after.keys()
     assert all(after[name].isdisjoint(stopped[:index]) for index, name in enumerate(stopped))
-    assert "systemd-time-wait-sync" in printed
+
+
+def test_init_names_the_service_without_which_units_do_not_wait_for_the_clock(run, tmp_path):
+    assert "systemd-time-wait-sync" in run("init . --for systemd").stdout
+    units = tmp_path.glob("systemd/*-sidecar*.service")
+    assert {bool(re.search("After=.*time-sync.target", one.read_text())) for one in units} == {True}
 
 
 def test_the_end_of_a_lease_is_explained_and_passes_the_cases_of_earlier_versions(run, tmp_path):

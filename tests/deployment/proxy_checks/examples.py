@@ -62,5 +62,6 @@ def failures(findings):
 
 def assert_verdict(findings, result, words=""):
     """Assert that the worst finding has this result, and that one of its kind has these words."""
+    assert findings, "the check said nothing"
     assert findings[0][0] == result, findings
     assert any(words in text for found, text in findings if found == result), findings

@@ -1,6 +1,7 @@
 """What the account of a service can do to a peer with the shipped settings, on Redis and Valkey."""
 
 import contextlib
+import re
 import shutil
 import socket
 import subprocess
@@ -8,6 +9,8 @@ import subprocess
 import pytest
 import redis
 
+from sidecar.authority.archive.folder import OLD_BLOBS_MAX_BYTES
+from sidecar.authority.signing.peer_objects import HISTORY_MAX
 from sidecar.core.peers.pod_keys import PodKeys
 from sidecar.deployment.accounts import server_limits
 from sidecar.deployment.local_fleet.processes import valkey_server
@@ -132,6 +135,34 @@ def test_the_writer_removes_keys_of_pods_but_no_signed_object(server):
     own = [f"UNLINK {key}" for key in (OTHER.report, f"{P}reports", f"{P}heads", f"{P}leaves:a")]
     signed = [f"UNLINK {P}{key}" for key in ("halts", "beat:a", "epoch:a", "blob:a", "trust:2")]
     assert permitted(server, "writer", [*own, *signed]) == own
+
+
+def test_no_account_may_exempt_its_connections_from_the_limit_of_memory(server):
+    """No process sends the command, so the permission would only promise a protection."""
+    for name in ("writer", "viewer", "operator"):
+        assert permitted(server, name, ["CLIENT NO-EVICT on"]) == [], name
+
+
+def test_a_peer_that_old_policies_have_filled_recovers_as_the_manual_says(server):
+    page = (ROOT / "docs/reference/peers.md").read_text()
+    advice = page.partition("### Remove old epochs and policies")[2].partition("\n#")[0]
+    keys, beat = [f"{P}blob:old{number}" for number in range(64)], (f"{P}beat:late", b"b" * MIB)
+    try:
+        with server.connect("writer") as writer:
+            with contextlib.suppress(redis.exceptions.OutOfMemoryError):
+                for key in keys:
+                    writer.set(key, b"p" * MIB)
+            with pytest.raises(redis.exceptions.OutOfMemoryError):
+                writer.set(*beat)
+            for name in ("writer", "viewer", "operator", "chat"):
+                assert permitted(server, name, [f"DEL {keys[0]}", f"UNLINK {keys[0]}"]) == []
+            (setting,) = re.findall(r"raise `(\S+)`", advice)
+            server.do("CONFIG", "SET", setting, "64mb")
+            assert writer.set(*beat)
+    finally:
+        server.do("DEL", beat[0], *keys)
+        server.do("CONFIG", "SET", "maxmemory", "32mb")
+    assert f"newest {HISTORY_MAX:,} epochs and {OLD_BLOBS_MAX_BYTES // MIB} MiB" in advice
 
 
 def fill(server, stack):

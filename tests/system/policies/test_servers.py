@@ -1,5 +1,6 @@
 """The ready-made policies list the operations of their servers, and the manual agrees with them."""
 
+import json
 import re
 
 import pytest
@@ -65,3 +66,28 @@ spec:
       expect: {decision: permit, rule: permit-sign-in}
 """)
     assert [result.passed for result in cases.run(load(tmp_path / "cases.yaml"))] == [True]
+
+
+@pytest.mark.parametrize("name", ["sglang", "tgi"])
+def test_the_health_checks_that_run_a_model_pass_a_closed_gate_only_while_exempt(tmp_path, name):
+    """The manual names them, so that users can take them out of the route table."""
+    row = re.search(rf"^\| `{name}` \| (.*?) (is|are) exempt.* one token", PAGE, re.MULTILINE)
+    assert row, "the manual does not say which health checks run the model"
+    targets = re.findall("`(.*?)`", row[1])
+    lines = (FOLDER / f"{name}.routes.yaml").read_text().splitlines(keepends=True)
+    without = [line for line in lines if not any(f"target: {one}," in line for one in targets)]
+    for routes, decision in ((lines, "exempt"), (without, "deny")):
+        (tmp_path / "routes.yaml").write_text("".join(routes))
+        listed = [
+            {
+                "name": target,
+                "given": {"request": {"method": "GET", "path": target}, "lease": "none"},
+                "expect": {"decision": decision},
+            }
+            for target in targets
+        ]
+        spec = {"policies": [f"{FOLDER}/{name}.yaml"], "routes": "routes.yaml", "cases": listed}
+        head = {"apiVersion": "epochgate.io/v1alpha1", "kind": "GatePolicyTest"}
+        file = tmp_path / "cases.yaml"
+        file.write_text(json.dumps(head | {"metadata": {"name": name}, "spec": spec}))
+        assert {result.passed for result in cases.run(load(file))} == {True}, decision

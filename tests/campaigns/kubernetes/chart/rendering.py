@@ -42,5 +42,5 @@ class Objects(list):
 
 def render(values, *flags, chart=CHART):
     done = helm_template(values, *flags, chart=chart)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, done.stderr) == (0, ""), done.stderr
     return Objects(done.stdout)

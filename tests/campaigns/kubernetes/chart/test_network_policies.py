@@ -3,10 +3,15 @@
 The test cluster has no network plugin, so `admits` applies the rules of Kubernetes to the objects.
 """
 
+import re
+
 import pytest
 
+from sidecar.kubernetes.injector import injection
 from tests.campaigns.kubernetes.chart.rendering import render
 from tests.campaigns.kubernetes.release import GATED, NAMESPACE
+from tests.kubernetes.injector.samples import TEMPLATE, pod
+from tests.support.paths import ROOT
 
 SERVICE, NAME = "epochgate.io/service", "app.kubernetes.io/name"
 NAMESPACES = {"models": GATED, "gitops": {}, "web": {"team": "web"}, "metrics": {"team": "metrics"}}
@@ -107,3 +112,22 @@ def test_they_can_be_left_out_and_no_secret_is_made_up_without_a_cluster(values)
     objects = render(values | {"networkPolicy": {"enabled": False}})
     assert [item for item in objects if item["kind"] == "NetworkPolicy"] == []
     assert objects.of("Secret", "models") == {}
+
+
+def test_pods_for_prefill_and_decode_reach_each_other_with_the_advice_of_the_manual(
+    trust, monkeypatch
+):
+    page = (ROOT / "docs/reference/kubernetes.md").read_text()
+    note = re.search(r"prefill and decode.*? `(\w+)` opens.*? label `(.*?)`.* set `(\w+)`", page)
+    assert note, "the manual says nothing about such pods"
+    value, label, refused = note.groups()
+    services = {name: {"port": 8000, value: True} for name in ("prefill", "decode", "split")}
+    objects = render({"trust": trust, "namespaces": ["models"], "services": services})
+    for shared in ({}, {label: "split"}):
+        for name in ("prefill", "decode"):
+            made = injection.inject(pod(labels={"app": name} | shared), "redirect", TEMPLATE)
+            monkeypatch.setitem(PODS, name, ("models", made["metadata"]["labels"]))
+        assert admits(objects, "decode", "prefill", 55555) == bool(shared)
+        assert not admits(objects, "chat", "prefill", 55555)
+    with pytest.raises(injection.PodRefusedError, match=refused):
+        injection.inject(pod(**{refused: True}), "redirect", TEMPLATE)
