@@ -52,6 +52,8 @@ async def nginx(folder, servers, model_port, remove):
     port, text = free_port(), re.sub(remove, "", EXAMPLE.read_text())
     for old, new in {"17003": servers.http.address.port, "8000": model_port}.items():
         text = text.replace(f"127.0.0.1:{old}", f"127.0.0.1:{new}")
+    # The gate runs in this process, which can wait for a core for longer than the example allows.
+    text = text.replace("_timeout 500ms;", f"_timeout {WAIT_S:.0f}s;")
     (folder / "nginx.conf").write_text(text.replace("0.0.0.0:8080", f"127.0.0.1:{port}"))
     process = await asyncio.create_subprocess_exec(
         NGINX, "-e", "stderr", "-p", folder, "-c", "nginx.conf",

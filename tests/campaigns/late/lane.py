@@ -178,12 +178,16 @@ class Lane:
                 while not delays.attached:
                     assert not delays.refused
                     await asyncio.sleep(0.01)
-                async with self.traffic(point), asyncio.timeout(2 * LIMIT_S):
+                async with self.traffic(point), asyncio.timeout(2 * LIMIT_S) as limit:
+                    seen = 0
                     while delays.count < count or (
                         # Which call is hit is chance: go on until it was one that is to be noted.
                         call.late and delays.count < 5 * count and self.late_lines() == before
                     ):
                         await asyncio.sleep(0.05)
+                        if delays.count > seen:  # a busy machine is slow, but makes progress
+                            seen = delays.count
+                            limit.reschedule(asyncio.get_running_loop().time() + 2 * LIMIT_S)
                 self.stops[point] = delays.count
             finally:
                 delays.detach()

@@ -208,7 +208,8 @@ async def test_a_log_that_grows_while_it_is_packed_can_be_verified(pod, tmp_path
 
     monkeypatch.setattr(tarfile.TarFile, "addfile", add_and_grow)
     with tarfile.open(fileobj=io.BytesIO(run("audit", "pack", pod.folder))) as archive:
-        archive.extractall(tmp_path / "fetched", filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not in Python 3.11.2
+        archive.extractall(tmp_path / "fetched")
     fetched = tmp_path / "fetched" / "audit"
     assert run("audit", "verify", fetched).startswith(b"verified")
     assert lines_of(fetched)[:5] == pod.lines[:5]

@@ -2,7 +2,10 @@
 
 import json
 import socket
+from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
+from socket import AF_INET, SOCK_STREAM
 
 import pytest
 
@@ -63,17 +66,28 @@ async def test_large_requests_pass_while_memory_is_short_and_then_count_no_longe
         assert world.server.in_flight == 3
 
 
+def keep_send_buffer_small(port):
+    """Fix the send buffers of this process towards a port. Linux would grow them to hold a body."""
+    for name in Path("/proc/self/fd").iterdir():
+        with suppress(OSError), socket.fromfd(int(name.name), AF_INET, SOCK_STREAM) as sock:
+            if sock.getpeername() == ("127.0.0.1", port):
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 64 * KIB)
+
+
 async def test_a_buffered_body_counts_until_a_service_with_http1_has_taken_it():
     path, headers, body = AS_JSON
     async with running_http2(service=False) as (world, client):
-        budget, go_on = read_models(world), world.service.take_no_body()
+        budget = read_models(world)
         listener = world.service._server.sockets[0]
-        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 16 * KIB)
-        listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, KIB)  # for a small send buffer
+        listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 64 * KIB)
+        await over(world, client.request(path, headers, b'{"model": "small"}'))
+        keep_send_buffer_small(world.service.port)
+        go_on = world.service.take_no_body()
         stream = client.request(path, headers, body[:SIZE], end=False)
         await world.until(lambda: budget.used_bytes >= SIZE and not client.unsent)
         stream.send(body[SIZE:], end=True)
-        await world.until(lambda: world.recorder.decisions)
+        await world.until(lambda: len(world.service.received) == 2)
+        assert world.service.connections == 1
         assert budget.used_bytes >= SIZE
         go_on.set()
         assert (await over(world, stream)).body == b"ok"

@@ -97,6 +97,10 @@ def read_to_end(sock):
             received += piece
     except (ssl.SSLEOFError, ConnectionResetError):
         return received, False
+    except ssl.SSLError as error:  # as Python 3.11.2 reports it
+        if error.reason != "UNEXPECTED_EOF_WHILE_READING":
+            raise
+        return received, False
     return received, True
 
 
