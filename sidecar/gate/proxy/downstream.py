@@ -233,6 +233,9 @@ class DownstreamConnection(ClientSide):
         request = self._request
         method = None if request is None else request.head.method
         keep = self._writer.keep = request is not None and self._can_keep(request)
+        if request is None and request_parser.is_no_http(self.buffer):
+            # This may be a damaged preface, and a client of HTTP/2 would read a reply as a frame.
+            return
         self._write(
             self._context.encode_local_reply(
                 why, decision_id, now, method, keep=keep, caller=caller

@@ -179,6 +179,21 @@ async def test_after_an_error_the_connection_lingers_only_briefly() -> None:
         await world.until(lambda: world.server.connections == 0)
 
 
+@pytest.mark.parametrize("line", [b"INVALID CONNECTION PREFACE", b"PRI * HTTP2"])
+async def test_a_line_of_neither_protocol_is_recorded_and_gets_no_reply(line: bytes) -> None:
+    async with running() as world:
+        client = await world.connect()
+        client.send(line + b"\r\n\r\n")
+        assert await client.ended() == b""
+        assert world.recorder.denials == [Reason.REQUEST_MALFORMED]
+
+
+@pytest.mark.parametrize("line", [b"GET a b", b"TRACE a b", b"A /a b", b"A a HTTP/1", b"A b"])
+async def test_a_line_that_could_be_a_damaged_request_gets_a_reply(line: bytes) -> None:
+    async with running() as world:
+        assert (await world.ask(line + b"\r\n\r\n")).reason == "EG001"
+
+
 async def test_a_flood_after_an_error_ends_the_connection() -> None:
     async with running() as world:
         client = await world.connect()

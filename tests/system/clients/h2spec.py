@@ -15,7 +15,6 @@ from tests.system.clients.servers import server
 
 MODULE = "github.com/summerwind/h2spec"
 RUN_S = 300
-READ_AS_HTTP1 = "Sends invalid connection preface"
 H2SPEC = Built(
     "h2spec", (PROGRAMS / "h2spec/go.mod", PROGRAMS / "h2spec/go.sum"),
     (("go", "build", "-buildvcs=false", "-o", "h2spec", f"{MODULE}/cmd/h2spec"),),
@@ -45,17 +44,15 @@ def run(fleet, folder, environment):
     (folder / "fleet").mkdir()
     with plain_service(folder).running() as service, gate_fleet(folder / "fleet", tls) as secure:
         count, failed = _run_cases(environment, fleet.serve("http", service.port))
-        assert failed == [READ_AS_HTTP1], failed
+        assert failed == [], failed
         url = secure.serve("http", service.port)
         over_tls = _run_cases(environment, url, "--tls", "--insecure")
         assert over_tls == (count, []), over_tls
     version = re.search(rf"{MODULE} v([0-9.]+)", (environment / "go.mod").read_text())[1]
     return Row(
         title="h2spec", version=version, policy="http", denied="", recovered=False,
-        permitted=f"all {count} cases of `--strict` with TLS, and {count - 1} without",
-        note="The service speaks HTTP/1.1. "
-        "The remaining case sends text in place of the preface of HTTP/2, and expects no "
-        "answer. Without TLS, that text is a malformed request of HTTP/1.1, and gets status 400.",
+        permitted=f"all {count} cases of `--strict`, without and with TLS",
+        note="The service speaks HTTP/1.1.",
     )  # fmt: skip
 
 

@@ -439,11 +439,9 @@ h2spec:
   title: h2spec
   version: 2.2.1
   policy: http
-  permitted: all 146 cases of `--strict` with TLS, and 145 without
+  permitted: all 146 cases of `--strict`, without and with TLS
   denied: ''
   cut: ''
   recovered: false
   drained: ''
-  note: The service speaks HTTP/1.1. The remaining case sends text in place of the preface of HTTP/2,
-    and expects no answer. Without TLS, that text is a malformed request of HTTP/1.1, and gets status
-    400.
+  note: The service speaks HTTP/1.1.

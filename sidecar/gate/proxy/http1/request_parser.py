@@ -37,6 +37,7 @@ from sidecar.runtime.config.sections import Limits
 LINE: Final = re.compile(rb"([A-Z]{3,16}) ([\x21-\x7e]+) HTTP/1\.([01])\r\n")
 OTHER_VERSION: Final = re.compile(rb"[A-Z]{3,16} [\x21-\x7e]+ HTTP/[0-9]\.[0-9]\r\n")
 OTHER_METHOD: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Z]+ [\x21-\x7e]+ HTTP/1\.[01]\r\n")
+WORDS_ONLY: Final = re.compile(rb"([A-Z]+) [^/ \r\n]+ [^/ \r\n]+\r\n")
 BARE: Final = re.compile(rb"(?<!\r)\n|\r(?=[^\n])")  # a CR or LF alone
 LINE_EXTRA_BYTES: Final = 32  # method, two spaces, version and CRLF around the target
 
@@ -172,6 +173,12 @@ def find_head(data: bytes, searched: int, limits: Limits) -> tuple[int, int]:
     if not end or end - start > min(limits.target_bytes, limits.head_bytes):
         _check_prefix(data[start : end or len(data)], max(0, searched - start - 1), limits)
     return start, _end_of_empty_body(data, start, end, limits) if coded and end else end
+
+
+def is_no_http(data: bytes) -> bool:
+    """Return whether none of the three words of the first line is a method, a path or a version."""
+    line = WORDS_ONLY.match(data)
+    return line is not None and line[1] not in METHODS and line[1] not in DENIED_METHODS
 
 
 def _end_of_empty_body(data: bytes, start: int, end: int, limits: Limits) -> int:
