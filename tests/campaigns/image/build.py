@@ -2,6 +2,8 @@
 
 The base image is made from Debian's packages and conda-forge's Python to resemble the official
 one: Python in /usr/local, without bytecode and without a compiler. It is kept for later runs.
+Unless EG_TEST_REBUILD is set, it turns off the optimisation of the compiler that the Dockerfile
+installs, which saves minutes. `make test-compiled` tests the optimised code.
 Everything that buildah stores is in `CACHE`, apart from the user's own containers.
 """
 
@@ -21,6 +23,9 @@ CACHE = programs.prefix().parent / "image"
 # The variables that lead pip to a mirror.
 _PASSED = re.compile(r"PIP_(INDEX_URL|EXTRA_INDEX_URL|TRUSTED_HOST|CERT|FIND_LINKS|\w*TIMEOUT)")
 _DEFAULT_BASE = re.compile(r"^ARG BASE=python:([0-9.]+)-slim-(\w+)$", re.MULTILINE)
+# mypyc puts -O3 after CFLAGS, and the last of these options counts.
+QUICK_COMPILER = "/usr/local/bin/gcc"
+_WRAPPER = "" if os.environ.get("EG_TEST_REBUILD") else '#!/bin/sh\nexec /usr/bin/gcc "$@" -O0\n'
 
 
 def run(*command, **options):
@@ -120,7 +125,7 @@ def _pip_options():
 
 def _base_name():
     default = _DEFAULT_BASE.search((ROOT / "Dockerfile").read_text())[0]
-    return f"localhost/base-{hashlib.sha256(default.encode()).hexdigest()[:8]}"
+    return f"localhost/base-{hashlib.sha256((default + _WRAPPER).encode()).hexdigest()[:8]}"
 
 
 def _storage_driver():
@@ -143,3 +148,6 @@ def _make_root(root, python, suite):
     )  # fmt: skip
     for path in [*(root / "usr/local").rglob("__pycache__"), root / "var/cache/apt/archives"]:
         shutil.rmtree(path)
+    if _WRAPPER:
+        (root / QUICK_COMPILER[1:]).write_text(_WRAPPER)
+        (root / QUICK_COMPILER[1:]).chmod(0o755)

@@ -17,7 +17,7 @@ import trustme
 import yaml
 
 from sidecar.deployment.local_fleet import configuration
-from tests.campaigns.image.build import run
+from tests.campaigns.image.build import QUICK_COMPILER, run
 from tests.campaigns.image.containers import USER
 from tests.support import programs
 from tests.support.paths import ROOT
@@ -126,7 +126,8 @@ def test_a_gate_permits_denies_and_leaves_its_log_in_the_store(start, config, mo
     assert (log["pod"], log["state"]) == ("models/chat-1", ["ended"])
     packed = store.exec("epochgate", "audit", "pack", log["folder"])
     with tarfile.open(fileobj=io.BytesIO(packed)) as archive:
-        archive.extractall(tmp_path / "fetched", filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # not in Python 3.11.2
+        archive.extractall(tmp_path / "fetched")
     verified = json.loads(epochgate("audit", "verify", tmp_path / "fetched", "-o", "json"))
     assert (verified["ended"]["permit"], verified["tail_records"]) == (1, 0)
     assert store.stop() == 0
@@ -203,14 +204,15 @@ def test_the_image_has_labels_and_the_chart_but_no_debug_symbols(image):
 
 
 def test_the_compile_step_gives_the_same_files_twice(builder, image):
-    """Repeats this step of the Dockerfile with one module, because all of them take minutes."""
+    """Repeats this step of the Dockerfile with full optimisation, but for only one module."""
     builder.build("localhost/build", ROOT, "--target=build")
     steps = re.findall(
         r"^RUN (.*)", (ROOT / "Dockerfile").read_text().replace("\\\n", ""), re.MULTILINE
     )
     (step,) = (step for step in steps if "pip wheel" in step)
     script = f"""set -e
-        rm -rf mypyc dist build && find . -name '*.so' -not -path './tools/*' -delete
+        rm -rf {QUICK_COMPILER} mypyc dist build
+        find . -name '*.so' -not -path './tools/*' -delete
         sed -i '\\|^  "sidecar/.*py",$|{{/clock/!d}}' pyproject.toml
         ({step}) >&2
         python -m zipfile -e dist/*.whl unpacked
