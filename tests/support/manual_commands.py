@@ -43,7 +43,7 @@ SINGLE_COMMANDS = (
     ("docs/deploy/external-authorization.md", "epochgate cluster", _PODS),
     ("docs/deploy/hosts.md", "sudo|curl", _PLATFORMS),
     ("docs/deploy/uninstall.md", "kubectl|helm", _PODS),
-    ("docs/deploy/uninstall.md", "systemctl|docker", _PLATFORMS),
+    ("docs/deploy/uninstall.md", "sudo|docker", _PLATFORMS),
     ("docs/deploy/uninstall.md", "pip", _WHEEL),
     ("docs/deploy/upgrade.md", "kubectl|epochgate cluster", _PODS),
     (

@@ -2,7 +2,7 @@
 
 `python -m tests.support.programs` installs them with micromamba in the user's cache folder, or in
 the folder that EG_TEST_PROGRAMS names. `make programs` and `.ci/run` do that. On Debian, it also
-unpacks there what a node of Kubernetes needs besides, without installing it.
+unpacks there what a node of Kubernetes and a host with Docker need besides, without installing it.
 """
 
 import hashlib
@@ -23,6 +23,12 @@ NODE_PACKAGES = (
     "containerd", "runc", "containernetworking-plugins", "catatonit", "busybox-static",
     "dnsmasq-base", "libnetfilter-conntrack3", "libnfnetlink0",
 )  # fmt: skip
+HOST_PACKAGES = ("sudo", "docker.io", "containerd", "runc", "prometheus")
+COMPOSE = "docker-compose=5.5"
+
+
+def _digest(packages):
+    return hashlib.sha256(" ".join(packages).encode()).hexdigest()[:8]
 
 
 def prefix():
@@ -30,13 +36,22 @@ def prefix():
     if named := os.environ.get("EG_TEST_PROGRAMS"):
         return Path(named)
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-    digest = hashlib.sha256(" ".join(PACKAGES).encode()).hexdigest()[:8]
-    return cache / "epochgate-tests" / f"programs-{digest}"
+    return cache / "epochgate-tests" / f"programs-{_digest(PACKAGES)}"
 
 
 def node_tools():
     """Return the folder with the files of NODE_PACKAGES."""
-    return prefix() / f"node-{hashlib.sha256(' '.join(NODE_PACKAGES).encode()).hexdigest()[:8]}"
+    return prefix() / f"node-{_digest(NODE_PACKAGES)}"
+
+
+def host_tools():
+    """Return the folder with the files of HOST_PACKAGES."""
+    return prefix() / f"host-{_digest(HOST_PACKAGES)}"
+
+
+def compose_tools():
+    """Return the folder of the installation of COMPOSE."""
+    return prefix() / f"compose-{_digest([COMPOSE])}"
 
 
 def search_path():
@@ -54,39 +69,42 @@ def require(name, path=None):
     return pytest.skip(message, allow_module_level=True)
 
 
-def install():
-    done = prefix() / "installed"
+def install(folder, packages):
+    done = folder / "installed"
     if done.exists():
         return
     micromamba = shutil.which("micromamba")
     if micromamba is None:
         sys.exit("Install micromamba first: https://mamba.readthedocs.io")
-    sys.stdout.write(f"installing {', '.join(PACKAGES)} in {prefix()}\n")
+    sys.stdout.write(f"installing {', '.join(packages)} in {folder}\n")
     sys.stdout.flush()
     channel = ["--channel", "conda-forge", "--override-channels"]
     subprocess.run(
-        [micromamba, "create", "--yes", "--quiet", "--prefix", prefix(), *channel, *PACKAGES],
+        [micromamba, "create", "--yes", "--quiet", "--prefix", folder, *channel, *packages],
         check=True,
     )
     done.touch()
 
 
-def unpack_node_tools():
-    if node_tools().exists():
+def unpack(target, packages, tests):
+    if target.exists():
         return
     with tempfile.TemporaryDirectory(dir=prefix()) as folder:
-        download = ["apt-get", "download", "-qq", *NODE_PACKAGES]
+        download = ["apt-get", "download", "-qq", *packages]
         if not shutil.which("apt-get") or subprocess.call(download, cwd=folder) != 0:
             sys.stdout.write(
-                "The tests on a real node cannot run without Debian's packages "
-                f"{', '.join(NODE_PACKAGES)}. Run `apt-get update` and `make programs` for them.\n"
+                f"The tests {tests} cannot run without Debian's packages "
+                f"{', '.join(packages)}. Run `apt-get update` and `make programs` for them.\n"
             )
             return
         for package in Path(folder).glob("*.deb"):
             subprocess.run(["dpkg", "--extract", package, "files"], cwd=folder, check=True)
-        Path(folder, "files").rename(node_tools())
+        subprocess.run(["chmod", "-R", "a-s", "files"], cwd=folder, check=True)  # for sudo
+        Path(folder, "files").rename(target)
 
 
 if __name__ == "__main__":
-    install()
-    unpack_node_tools()
+    install(prefix(), PACKAGES)
+    install(compose_tools(), [COMPOSE])
+    unpack(node_tools(), NODE_PACKAGES, "on a real node")
+    unpack(host_tools(), HOST_PACKAGES, "with systemd and Docker")

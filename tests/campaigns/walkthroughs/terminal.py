@@ -28,7 +28,8 @@ if os.geteuid():
 class Terminal:
     """One bash, which keeps its folder, variables and background jobs between commands."""
 
-    def __init__(self, folder, *, isolated=False):
+    def __init__(self, folder, *, isolated=False, enter=()):
+        """`enter` is a command that runs the shell, for example in other namespaces."""
         self.scratch = folder / ".terminal"
         self.scratch.mkdir(parents=True)
         self._count = 0
@@ -43,7 +44,7 @@ class Terminal:
         if isolated and subprocess.run(trial, env=env, capture_output=True, check=False).returncode:
             pytest.skip("needs unshare, ip and the permission to create namespaces")
         self._bash = subprocess.Popen(
-            [*ISOLATED * isolated, "bash", "--norc"], cwd=folder, env=env, bufsize=0,
+            [*ISOLATED * isolated, *enter, "bash", "--norc"], cwd=folder, env=env, bufsize=0,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
             start_new_session=True,
         )  # fmt: skip

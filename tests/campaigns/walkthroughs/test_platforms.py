@@ -1,16 +1,15 @@
 """A fleet with systemd and one with Compose, from the commands of `init` to those of the manual.
 
-Both platforms are stand-ins that run the real unit files and the real compose.yaml.
+systemd, sudo, Docker and Compose are the real programs. host.py says which images are substitutes.
 """
 
-import os
 import re
-import shutil
-from pathlib import Path
 
 import pytest
 import yaml
 
+from sidecar.deployment.platforms.programs import IMAGE
+from tests.campaigns.walkthroughs.host import host, start_docker
 from tests.campaigns.walkthroughs.terminal import printed_commands
 from tests.support.manual_commands import assigned
 from tests.support.shell import split_commands
@@ -19,7 +18,12 @@ PERMIT = "x-epochgate-decision: permit"
 INSTALL_SIDECAR, RESTART_SIDECAR, WAIT_FOR_SIDECAR = assigned(__file__, "docs/deploy/hosts.md")
 RESTART_UNIT, REPLACE_CONTAINER, INSTALL_UNIT = assigned(__file__, "docs/deploy/upgrade.md")
 DISABLE_UNIT, REMOVE_CONTAINERS = assigned(__file__, "docs/deploy/uninstall.md")
-DOCKER = 'docker() { python -m tests.campaigns.walkthroughs.docker_stand_in "$@"; }'
+
+
+@pytest.fixture
+def terminal(tmp_path):
+    with host(tmp_path) as opened:
+        yield opened
 
 
 def start_fleet(terminal, platform):
@@ -34,7 +38,7 @@ def start_fleet(terminal, platform):
 
 def listeners(terminal):
     """Return the process ID for each TCP port that is open."""
-    return dict(re.findall(r":(\d+) .*?pid=(\d+)", terminal.run("ss -Hltnp")))
+    return dict(re.findall(r":(\d+) .*?pid=(\d+)", terminal.run("sudo ss -Hltnp")))
 
 
 def replace_first_authority(terminal, commands):
@@ -46,36 +50,41 @@ def replace_first_authority(terminal, commands):
     terminal.until("curl -si http://127.0.0.1:17001/v1/models", PERMIT)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="the stand-in for Docker needs root")
-def test_containers_with_only_their_own_mounts_are_started_replaced_and_removed(isolated, tmp_path):
-    isolated.run(DOCKER)
-    start_fleet(isolated, "compose")
+def test_containers_with_only_their_own_mounts_are_started_replaced_and_removed(terminal, tmp_path):
+    start_docker(terminal)
+    start_fleet(terminal, "compose")
     services = yaml.safe_load((tmp_path / "prod/compose.yaml").read_text())["services"]
     assert services["sidecar-embed"]["profiles"]
     assert not re.search("offline|on-call", str([one["volumes"] for one in services.values()]))
-    replace_first_authority(isolated, REPLACE_CONTAINER)
-    isolated.run(REMOVE_CONTAINERS)
-    assert listeners(isolated).keys() == {"8000"}
+    terminal.run(
+        f"docker tag {IMAGE} epochgate:next; sed -i s/{IMAGE}/epochgate:next/ compose.yaml"
+    )
+    replace_first_authority(terminal, REPLACE_CONTAINER)
+    terminal.run(REMOVE_CONTAINERS)
+    assert listeners(terminal).keys() == {"8000"}
 
 
-def test_units_with_only_their_installed_files_are_started_restarted_and_removed(
-    isolated, tmp_path
-):
-    top = tmp_path / "top"
-    top.mkdir()
-    stand_in = shutil.copy(Path(__file__).with_name("systemd_stand_in.sh"), top)
-    isolated.run(f"export TOP={top}; . {stand_in}")
-    start_fleet(isolated, "systemd")
-    installed = top / "etc/epochgate/prod"
-    assert {key.name[:-6] for key in installed.rglob("*.key")} == {"beat", "log"}
-    assert not list(installed.glob("sidecar-chat/passwords/writer"))
-    replace_first_authority(isolated, f"{INSTALL_UNIT}\n{RESTART_UNIT}")
+def test_units_with_only_their_installed_files_are_started_restarted_and_removed(terminal):
+    start_fleet(terminal, "systemd")
+    installed = terminal.run("sudo find /etc/epochgate/prod -type f")
+    assert set(re.findall(r"(\w+)-\d\.key", installed)) == {"beat", "log"}
+    assert "sidecar-chat/passwords/writer" not in installed
+    sidecar = terminal.run(f"cat /proc/{listeners(terminal)['17001']}/{{status,mounts}}")
+    assert f"Uid:\t{terminal.run('id -u epochgate-sidecar').strip()}\t" in sidecar
+    assert "NoNewPrivs:\t1" in sidecar
+    assert " / overlay ro," in sidecar
+    replace_first_authority(terminal, f"{INSTALL_UNIT}\n{RESTART_UNIT}")
 
     # The restarted sidecar has the changed configuration, and serves when the last command ends.
-    isolated.run("sed -i s/17001/17005/ sidecar.yaml; echo '  drain: {delay: 0s}' >> sidecar.yaml")
-    isolated.run(f"{INSTALL_SIDECAR}\n{RESTART_SIDECAR}\n{WAIT_FOR_SIDECAR}")
-    assert PERMIT in isolated.run("curl -si http://127.0.0.1:17005/v1/models")
+    terminal.run("sed -i s/17001/17005/ sidecar.yaml; echo '  drain: {delay: 0s}' >> sidecar.yaml")
+    terminal.run(f"{INSTALL_SIDECAR}\n{RESTART_SIDECAR}\n{WAIT_FOR_SIDECAR}")
+    request = "curl -si http://127.0.0.1:17005/v1/models"
+    assert PERMIT in terminal.run(request)
 
-    for unit in sorted(top.glob("etc/systemd/system/*.service"), reverse=True):
-        isolated.run(f"{DISABLE_UNIT} {unit.name}")
-    assert listeners(isolated).keys() == {"8000"}
+    terminal.run("sudo systemctl kill --signal=KILL epochgate-prod-sidecar-chat")
+    terminal.until("sudo systemctl show -P NRestarts epochgate-prod-sidecar-chat", "1")
+    terminal.until(request, PERMIT)
+
+    for unit in terminal.run("cd /etc/systemd/system; ls -r epochgate-*").split():
+        terminal.run(f"{DISABLE_UNIT} {unit}")
+    assert listeners(terminal).keys() == {"8000"}

@@ -44,7 +44,7 @@ def _copy(source, target):
     shutil.copy2(source, target)
 
 
-def _add_programs(root, files):
+def add_programs(root, files):
     """Copy programs to their paths, and add the libraries that they and all modules need."""
     for path, source in files.items():
         _copy(source, root / path)
@@ -123,7 +123,8 @@ class Images:
         files["bin/busybox"] = busybox = shutil.which(
             "busybox", path=f"{tools}/bin:{tools}/usr/bin"
         )
-        _add_programs(root, files | {"bin/catatonit": tools / "usr/bin/catatonit"})
+        files["bin/install"] = shutil.which("install")  # Debian's BusyBox lacks it
+        add_programs(root, files | {"bin/catatonit": tools / "usr/bin/catatonit"})
         for name in subprocess.check_output([busybox, "--list"], text=True).split():
             with suppress(FileExistsError):
                 (root / "bin" / name).symlink_to("busybox")
@@ -145,7 +146,7 @@ class Images:
                 for file in importlib.metadata.files(name):
                     if ".." not in file.parts and file.locate().exists():
                         _copy(file.locate(), root / _PACKAGES / file)
-        _add_programs(root, {"opt/epochgate/bin/python": Path(sys.executable).resolve()})
+        add_programs(root, {"opt/epochgate/bin/python": Path(sys.executable).resolve()})
         return self._layer(root)
 
     def others(self):
