@@ -5,6 +5,7 @@ digest of the list before it, so a day that was removed or replaced is noticed. 
 milliseconds since 1970, on the clock of the authority.
 """
 
+import os
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -155,9 +156,11 @@ def read(path: Path, domain: str, keys: Mapping[KeyId, PublicKey]) -> tuple[DayL
         OSError: the file cannot be read.
     """
     with bounded_read.open_regular(path) as file:
-        if path.stat().st_size > FILE_MAX_BYTES:
+        size_bytes = os.fstat(file.fileno()).st_size
+        if size_bytes > FILE_MAX_BYTES:
             raise ProtocolError(Reason.OVERSIZE, "it is larger than a list can be")
-        sealed = envelope.parse(file.read(FILE_MAX_BYTES), MAX_BYTES)
+        # `read` reserves as much memory as it is asked for.
+        sealed = envelope.parse(file.read(size_bytes), MAX_BYTES)
     if sealed.payload_type != PAYLOAD_TYPE:
         raise ProtocolError(Reason.TYPE_CONFUSION, "it is not a list of instances")
     if not envelope.signed_by(sealed, keys):

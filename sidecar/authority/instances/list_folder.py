@@ -65,7 +65,7 @@ class ListFolder:
 
 def _link_to(file: Path) -> Previous:
     with file.open("rb") as opened:
-        raw = opened.read(day_list.FILE_MAX_BYTES)
+        raw = opened.read(min(file.stat().st_size, day_list.FILE_MAX_BYTES))
     try:
         signed = envelope.parse(raw, day_list.MAX_BYTES).unverified_payload
     except ProtocolError:

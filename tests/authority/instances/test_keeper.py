@@ -1,5 +1,6 @@
 """An authority lists the instances that report, with the checkpoints on a real peer."""
 
+import tracemalloc
 from types import SimpleNamespace
 
 import pytest
@@ -271,3 +272,19 @@ async def test_a_pod_that_has_left_is_listed_up_to_its_last_nonce_entry(start):
     authority.read(70_000)
     (listed,) = (await authority.written()).during(Period())
     assert (listed.first_report_ms - NOW, listed.last_report_ms - NOW) == (500, 8000)
+
+
+async def test_a_small_list_is_read_and_linked_with_little_memory(start):
+    authority = start()
+    authority.read(500, report(1))
+    await authority.written()
+    tracemalloc.start()
+    try:
+        next_day = start(DAY_MS)
+        next_day.read(DAY_MS + 500)
+        await next_day.written()
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert len(day_list.find(authority.folder.path)) == 2
+    assert peak_bytes < day_list.FILE_MAX_BYTES // 10
