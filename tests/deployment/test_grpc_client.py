@@ -1,6 +1,7 @@
 """Calls without the gRPC library, against a server of that library."""
 
 import asyncio
+import threading
 from contextlib import closing
 
 import grpc
@@ -42,8 +43,9 @@ async def test_calls_beyond_the_limit_of_streams_get_further_connections():
         grpc_service({INFER: b"x"}, options=[("grpc.max_concurrent_streams", 2)]) as service,
         closing(Channel(f"http://{service.address}")) as channel,
     ):
-        replies = await asyncio.gather(*(channel.call(INFER) for _ in range(8)))
-    assert [reply.code for reply in replies] == [GrpcCode.OK] * 8
+        service.barrier = threading.Barrier(4, timeout=30)  # no call ends before all have begun
+        replies = await asyncio.gather(*(channel.call(INFER) for _ in range(4)))
+    assert [reply.code for reply in replies] == [GrpcCode.OK] * 4
 
 
 async def test_an_answer_that_is_too_long_is_an_error(monkeypatch):

@@ -26,6 +26,8 @@ class _Methods(grpc.GenericRpcHandler):
 
         def respond(message, context):
             found.seen.append((details.method, message, dict(details.invocation_metadata)))
+            if found.barrier:
+                found.barrier.wait()
             context.send_initial_metadata(found.headers)
             if isinstance(answer, grpc.StatusCode):
                 context.abort(answer, "as the test wants")
@@ -37,7 +39,7 @@ class _Methods(grpc.GenericRpcHandler):
 @contextmanager
 def grpc_service(answers, headers=(), options=(), port=0):
     """Answer each method with a message or a status; `*` stands for all other methods."""
-    found = SimpleNamespace(answers=dict(answers), seen=[], headers=headers)
+    found = SimpleNamespace(answers=dict(answers), seen=[], headers=headers, barrier=None)
     with ThreadPoolExecutor(4) as pool:
         server = grpc.server(pool, [_Methods(found)], options=options)
         found.address = Address("127.0.0.1", server.add_insecure_port(f"127.0.0.1:{port}"))
