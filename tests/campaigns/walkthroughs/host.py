@@ -37,8 +37,8 @@ _PATH = "/opt/epochgate/bin:/usr/local/bin:/usr/bin:/bin:/usr/sbin"
 _INSTALL = """
 sudo {python} -m venv --clear --without-pip /opt/epochgate
 printf '%s\\n' {paths} | sudo tee /opt/epochgate/lib/python{version}/site-packages/tests.pth
-sed '1c #!/opt/epochgate/bin/python' {command} |
-  sudo install /dev/stdin /opt/epochgate/bin/epochgate
+sed '1c #!/opt/epochgate/bin/python' {command} \
+  | sudo install /dev/stdin /opt/epochgate/bin/epochgate
 """
 
 
