@@ -12,16 +12,20 @@ import argparse
 import hashlib
 import os
 import re
+import shlex
+import signal
 import subprocess
 import sys
 import tempfile
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support import long_run
 from tests.support.long_run import progress, say, table
 from tests.support.paths import ROOT
 from tests.system.fuzz import budgets, corpus
+from tests.system.fuzz.engine import ENDED
 from tests.system.fuzz.targets import TARGETS
 
 FOLDER = ROOT / ".fuzz"
@@ -53,16 +57,17 @@ def main(words):
         say(f"error: no target {unknown[0]}; there are {', '.join(TARGETS)}")
         return 64
     rows = []
-    for number, name in enumerate(names, start=1):
-        progress(f"[{number}/{len(names)}] {name}, {said.seconds} s")
-        rows.append((name, *_fuzz(name, said.seconds, keep=said.keep)))
+    with _engine() as engine:
+        for number, name in enumerate(names, start=1):
+            progress(f"[{number}/{len(names)}] {name}, {said.seconds} s")
+            rows.append((name, *_fuzz(engine, name, said.seconds, keep=said.keep)))
     _, *numbers = zip(*rows, strict=True)
     rows.append(("all", *map(sum, numbers)))
     say(*table(("target", "executions", "seconds", "new inputs", "crashes"), *rows))
     return int(any(numbers[-1]))
 
 
-def _fuzz(name, seconds, *, keep):
+def _fuzz(engine, name, seconds, *, keep):
     """Return the numbers of executions, seconds, new inputs and crashes."""
     folder = FOLDER / name
     folder.mkdir(parents=True, exist_ok=True)
@@ -72,7 +77,7 @@ def _fuzz(name, seconds, *, keep):
         path.write_bytes(data)
         known.add(path.name)
     began = time.perf_counter()
-    log = _engine(name, [*_options(name, seconds), str(folder)])
+    log = _run(engine, name, [*_options(name, seconds), str(folder)])
     spent = time.perf_counter() - began
     executed = EXECUTED.search(log)
     artifact = ARTIFACT.search(log)
@@ -85,7 +90,7 @@ def _fuzz(name, seconds, *, keep):
         sys.stderr.write(_trace(log))
         say(f"  DOES NOT HOLD: python -m tests.system.fuzz replay {name} {crash}")
     if keep and crash is None:
-        _keep(name, folder)
+        _keep(engine, name, folder)
     return int(executed[1]) if executed else 0, round(spent), new, int(crash is not None)
 
 
@@ -100,24 +105,31 @@ def _options(name: str, seconds: int) -> list[str]:
     ]  # fmt: skip
 
 
-def _engine(name: str, options: list[str]) -> str:
-    """Run until the end and show progress. Return the log."""
-    command = [sys.executable, "-m", "tests.system.fuzz.engine", name, *options]
-    lines = []
-    # libFuzzer ends its process without cleaning up, so the files of a decoder are removed here.
+@contextmanager
+def _engine():
+    """Yield the process that does the runs, and end it and its forks afterwards."""
+    # libFuzzer ends its process without cleaning up, so the files of the decoders are removed here.
     with tempfile.TemporaryDirectory(dir=MEMORY) as folder, subprocess.Popen(
-        command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+        [sys.executable, "-m", "tests.system.fuzz.engine"], cwd=ROOT, process_group=0,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
         errors="replace", env={**os.environ, "PYTHONHASHSEED": "0", "TMPDIR": folder},
-    ) as process:  # fmt: skip
-        assert process.stdout is not None
+    ) as engine:  # fmt: skip
         try:
-            for line in process.stdout:
-                lines.append(line)
-                if line.startswith("#") and sys.stderr.isatty():
-                    sys.stderr.write(f"\r\x1b[2K  {line.strip()[:90]}")
-        except KeyboardInterrupt:
-            process.kill()
-            raise
+            yield engine
+        finally:
+            os.killpg(engine.pid, signal.SIGKILL)
+
+
+def _run(engine, name: str, options: list[str]) -> str:
+    """Run until the end and show progress. Return the log."""
+    print(shlex.join([name, *options]), file=engine.stdin, flush=True)
+    lines = []
+    for line in engine.stdout:
+        if line.rstrip() == ENDED:
+            break
+        lines.append(line)
+        if line.startswith("#") and sys.stderr.isatty():
+            sys.stderr.write(f"\r\x1b[2K  {line.strip()[:90]}")
     if sys.stderr.isatty():
         sys.stderr.write("\r\x1b[2K")
     return "".join(lines)
@@ -129,12 +141,14 @@ def _trace(log: str) -> str:
     return log[start : start + 4000]
 
 
-def _keep(name: str, folder: Path) -> None:
+def _keep(engine, name: str, folder: Path) -> None:
     merged = FOLDER / f"{name}.merged"
     merged.mkdir(exist_ok=True)
     for path in merged.iterdir():
         path.unlink()
-    _engine(name, ["-merge=1", f"-max_len={TARGETS[name].max_bytes}", str(merged), str(folder)])
+    _run(
+        engine, name, ["-merge=1", f"-max_len={TARGETS[name].max_bytes}", str(merged), str(folder)]
+    )
     kept, size = [], 0
     seeds = TARGETS[name].seeds()
     for data in sorted((path.read_bytes() for path in merged.iterdir()), key=len):
