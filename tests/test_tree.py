@@ -6,6 +6,7 @@ tested on a planted fault before it is trusted with the tree.
 """
 
 import ast
+import functools
 import re
 import tomllib
 from collections.abc import Callable, Iterator
@@ -112,14 +113,19 @@ UNFINISHED = re.compile(r"\b(TO" + r"DO|FIX" + r"ME)\b")  # split: this file is 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """One Python file: where it is, relative to the root, and its syntax tree."""
+    """One Python file: where it is, relative to the root, and the nodes of its syntax tree."""
 
     path: Path
     text: str
 
     @property
-    def tree(self) -> ast.Module:
-        return ast.parse(self.text, filename=str(self.path))
+    def nodes(self) -> list[ast.AST]:
+        return parse(self.text)
+
+
+@functools.lru_cache(maxsize=1)  # several rules read one file in turn
+def parse(text: str) -> list[ast.AST]:
+    return list(ast.walk(ast.parse(text)))
 
 
 Rule = Callable[[Source], Iterator[str]]
@@ -135,16 +141,16 @@ def too_long(source: Source) -> Iterator[str]:
     lines = len(source.text.splitlines())
     if lines > FILE_LINES_MAX:
         yield f"{source.path}: {lines} lines (at most {FILE_LINES_MAX})"
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             size = (node.end_lineno or node.lineno) - node.lineno + 1
             if size > FUNCTION_LINES_MAX:
                 yield f"{source.path}:{node.lineno}: {node.name} has {size} lines"
 
 
-def defined_names(tree: ast.Module) -> Iterator[tuple[str, int]]:
+def defined_names(source: Source) -> Iterator[tuple[str, int]]:
     """Names this file chooses. Names of other people's code, which it only uses, are not ours."""
-    for node in ast.walk(tree):
+    for node in source.nodes:
         match node:
             case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
                 yield name, node.lineno
@@ -168,7 +174,7 @@ def words(name: str) -> set[str]:
 
 def banned_names(source: Source) -> Iterator[str]:
     path = source.path
-    for name, line in [*defined_names(source.tree), (path.stem, 1), (path.parent.name, 1)]:
+    for name, line in [*defined_names(source), (path.stem, 1), (path.parent.name, 1)]:
         if name in FOREIGN_NAMES or ("http2" in str(path) and HEADER_BLOCK.fullmatch(name)):
             continue
         for word in sorted(words(name) & BANNED_WORDS.keys()):
@@ -177,7 +183,7 @@ def banned_names(source: Source) -> Iterator[str]:
 
 def built_permits(source: Source) -> Iterator[str]:
     """Calls of `Permit`, and imports that give it another name under which it could be called."""
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         match node:
             case ast.Call(func=ast.Name(id="Permit") | ast.Attribute(attr="Permit")):
                 yield f"{source.path}:{node.lineno}: builds a Permit"
@@ -190,7 +196,7 @@ def built_permits(source: Source) -> Iterator[str]:
 
 def awaits_in_finally(source: Source) -> Iterator[str]:
     """See `audit/write/last_step.py` for what mypyc does with them."""
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         for statement in node.finalbody if isinstance(node, ast.Try | ast.TryStar) else ():
             for inner in ast.walk(statement):
                 if isinstance(inner, ast.Await | ast.AsyncWith | ast.AsyncFor):
@@ -199,7 +205,7 @@ def awaits_in_finally(source: Source) -> Iterator[str]:
 
 def read_docstrings(source: Source) -> Iterator[str]:
     """`python -OO` drops docstrings, so a text that the program needs must be data."""
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         match node:
             case ast.Name(id="__doc__" | "getdoc") | ast.Attribute(attr="__doc__" | "getdoc"):
                 yield f"{source.path}:{node.lineno}: reads a docstring"
@@ -256,7 +262,8 @@ def test_a_file_is_short_and_speaks_the_vocabulary(source: Source) -> None:
 
 def test_only_the_gate_builds_a_permit() -> None:
     """The upstream demands a Permit; hence nothing reaches it that `decide` has not seen."""
-    others = [source for source in SOURCES if source.path != Path("sidecar/core/decision/gate.py")]
+    gate = Path("sidecar/core/decision/gate.py")
+    others = [source for source in SOURCES if source.path != gate and "Permit" in source.text]
     assert [fault for source in others for fault in built_permits(source)] == []
 
 
@@ -269,7 +276,8 @@ def test_no_regular_expression_repeats_a_group_possessively() -> None:
 
 
 def test_the_program_reads_no_docstring() -> None:
-    assert [fault for source in SOURCES for fault in read_docstrings(source)] == []
+    suspects = [source for source in SOURCES if re.search("__doc__|getdoc", source.text)]
+    assert [fault for source in suspects for fault in read_docstrings(source)] == []
 
 
 def test_no_compiled_module_awaits_inside_finally() -> None:
@@ -287,7 +295,7 @@ def test_every_module_is_named_after_what_is_in_it() -> None:
 
 def imported_modules(source: Source) -> Iterator[str]:
     """Everything that a file imports, as `package.module` or `package.module.name`."""
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         match node:
             case ast.Import(names=names):
                 yield from (alias.name for alias in names)
@@ -298,12 +306,14 @@ def imported_modules(source: Source) -> Iterator[str]:
                 pass
 
 
-TESTED = {module for source in read("tests") for module in imported_modules(source)}
+@pytest.fixture(scope="module")
+def tested() -> set[str]:
+    return {module for source in read("tests") for module in imported_modules(source)}
 
 
 @pytest.mark.parametrize("path", MIRRORED, ids=str)
-def test_a_source_file_is_tested(path: Path) -> None:
+def test_a_source_file_is_tested(path: Path, tested: set[str]) -> None:
     """By the test file of its name, or by one that imports it."""
     module = ".".join(path.with_suffix("").parts)
-    if TESTED_ELSEWHERE.keys().isdisjoint((str(path), str(path.parent))) and module not in TESTED:
+    if TESTED_ELSEWHERE.keys().isdisjoint((str(path), str(path.parent))) and module not in tested:
         assert (ROOT / mirror(path)).is_file(), f"write {mirror(path)}"

@@ -65,7 +65,7 @@ def unbounded_reads(source: Source) -> Iterator[str]:
     if not _SUSPECT.search(source.text):  # parsing each file would take a second
         return
     checks_yaml = "yaml_limits.check(" in source.text or source.path.name == "yaml_limits.py"
-    for node in ast.walk(source.tree):
+    for node in source.nodes:
         if not isinstance(node, ast.Call) or not isinstance(node.func, ast.Attribute):
             continue
         owner, method = ast.unparse(node.func.value), node.func.attr
