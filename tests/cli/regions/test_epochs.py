@@ -11,7 +11,7 @@ from sidecar.core.peers import redis_keys
 from tests.cli.regions.two_regions import HEAD, INCOMPLETE, assert_unreached
 from tests.support import builders
 
-pytestmark = pytest.mark.redis
+pytestmark = [pytest.mark.redis, pytest.mark.campaign]
 
 
 def heads(operator):

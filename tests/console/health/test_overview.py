@@ -6,6 +6,8 @@ from playwright.sync_api import expect
 from tests.console.health.test_part import part, visit
 from tests.console.reports import Reports
 
+pytestmark = pytest.mark.campaign
+
 
 @pytest.fixture(scope="module")
 def fleet_options():

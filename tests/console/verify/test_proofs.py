@@ -14,6 +14,8 @@ from tests.console.verify.command import compare, run_browser, run_command
 from tests.console.verify.proof_cases import Proof
 from tests.support import builders
 
+pytestmark = pytest.mark.campaign
+
 OLD = Path(__file__).parent / "3ee06c2"  # written by `demo` and `proof get` of that commit
 SIMPLE, ROTATED = logs.governance(), logs.governance(is_rotated=True, has_entries=True)
 DECISION = 12

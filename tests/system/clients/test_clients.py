@@ -12,6 +12,8 @@ from tests.system.clients.conversation import HALTED, Report
 from tests.system.clients.entry import Entry, Row
 from tests.system.clients.environments import Built
 
+pytestmark = pytest.mark.campaign
+
 MESSAGE = "Denied by epochgate: A signed halt is in force (EG901)"
 
 

@@ -10,7 +10,7 @@ from sidecar.gate.proxy.server import TURN_LINES
 from tests.gate.proxy.world import OK, Client, Received, World, request, running
 from tests.system.hostile.measure import READ_BYTES, Buffers, counted, served
 
-pytestmark = pytest.mark.compiled
+pytestmark = [pytest.mark.compiled, pytest.mark.campaign]
 
 HEAD_BYTES = 32 * 1024  # the default of limits.head
 GET = request("GET")

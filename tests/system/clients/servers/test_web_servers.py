@@ -4,6 +4,8 @@ import pytest
 
 from tests.system.clients.servers import web_servers
 
+pytestmark = pytest.mark.campaign
+
 
 @pytest.mark.parametrize("run", [web_servers.uvicorn, web_servers.gunicorn, web_servers.mcp])
 def test_a_real_server_is_reached_denied_cut_and_reached_again(run, fleet, tmp_path):
