@@ -32,8 +32,8 @@ COMPILED := build/compiled
 # What goes into a wheel, and what the source distribution has besides.
 WHEEL_SOURCES := sidecar policies deploy docs benchmarks pyproject.toml README.md LICENSE .gitignore
 OTHER_SOURCES := tests tools .ci .github Makefile Dockerfile .dockerignore $(wildcard *.md *.lock)
-# Finds the files and folders with the marker `compiled`, so that pytest need not import the others.
-FIND_COMPILED := grep -rlF --include='*.py' pytest.mark.compiled tests | sed 's,/conftest.py,,' | sort
+# Finds the files and folders with a marker, so that pytest need not import the others.
+marked = -m $(1) $$(grep -rlF --include='*.py' pytest.mark.$(1) tests | sed 's,/conftest.py,,' | sort)
 
 .PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long decade model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs site policies bench \
@@ -49,9 +49,9 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
 	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign' --ignore=tests/campaigns)
 
-# These tests do not depend on each other, and one file has most of them, so workers share its tests.
+# These tests do not depend on each other, and one file has most of them, so each worker takes the next test.
 walkthroughs: $(READY) ### run the commands that people type, against whole fleets and fresh installations
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist worksteal tests/campaigns/walkthroughs)
+	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadgroup tests/campaigns/walkthroughs)
 
 kubernetes: $(READY) ### install the chart in a real cluster, and run its pods (needs root, cgroup v1, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/kubernetes)
@@ -59,7 +59,7 @@ kubernetes: $(READY) ### install the chart in a real cluster, and run its pods (
 plain: $(READY) ### make deploy/plain from the chart (needs `make programs`)
 	@$(PY) -m tests.campaigns.kubernetes.chart.plain
 
-image: $(READY) ### build the container image with buildah, and run each role in it (needs root, debootstrap, `make programs`)
+image: $(READY) ### build the container image with Docker, and run each role in it (needs root, debootstrap, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/image)
 
 first-minute: $(READY) ### install, then `epochgate up` in front of llama.cpp, MLServer and MCP (ARGS="--python python3.15")
@@ -69,7 +69,7 @@ clients: $(READY) ### run real SDKs, servers and proxies with a real gate (needs
 	@$(PY) -m tests.system.clients $(ARGS)
 
 campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
-	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m campaign $(addprefix --ignore=,$(NAMED_SUITES)))
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) $(call marked,campaign) $(addprefix --ignore=,$(NAMED_SUITES)))
 
 check: lint types layers coverage ## everything that must hold before a change is merged
 
@@ -90,7 +90,7 @@ format: $(READY) ## fix what ruff can fix, then format
 compiled: $(COMPILED)/.built ### build with the hot path compiled, and its tests beside it (needs a C compiler)
 
 test-compiled: $(COMPILED)/.built ### run the tests of the data plane against that build
-	@cd $(COMPILED) && $(CURDIR)/$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m compiled $$($(FIND_COMPILED)))
+	@cd $(COMPILED) && $(CURDIR)/$(PY) -m pytest $(or $(ARGS),$(PARALLEL) $(call marked,compiled))
 
 coverage: $(READY) ### run the tests and report the lines and branches they miss
 	@rm -f .coverage .coverage.*

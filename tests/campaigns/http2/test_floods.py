@@ -24,7 +24,6 @@ from tests.gate.proxy.http2.raw_frames import KIB, MIB
 from tests.system.clients.fleet import gate_fleet
 from tests.system.clients.h2spec import plain_service
 
-pytestmark = pytest.mark.campaign
 BUDGET_MIB = 16
 GROWTH_MAX_MIB = 3 * BUDGET_MIB  # over all tests, because Python keeps memory that it has freed
 LIMIT_S = 20

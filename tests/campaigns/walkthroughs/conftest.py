@@ -8,6 +8,11 @@ import pytest
 from tests.campaigns.walkthroughs.terminal import Terminal, free_port_range, printed_commands
 
 
+def pytest_collection_modifyitems(items):
+    """Start the longest tests first, so that the other workers do not wait for them at the end."""
+    items.sort(key=lambda item: item.path.name != "test_slow_examples.py")
+
+
 @pytest.fixture
 def terminal(tmp_path):
     with contextlib.closing(Terminal(tmp_path)) as opened:
