@@ -1,6 +1,6 @@
 # The image for all roles of `epochgate run` and all commands. The first stage compiles the hot path. The second
 # stage contains the interpreter, nftables, the packages of requirements.lock and Epochgate, but no pip and no
-# compiler. `make image` builds and tests it without Docker.
+# compiler. `make image` builds and tests it.
 #
 #   docker build -t epochgate .
 #   docker run --read-only --cap-drop ALL -v config:/etc/epochgate:ro -v state:/var/lib/epochgate epochgate
