@@ -17,13 +17,21 @@ import pytest
 
 PACKAGES = (
     "kubernetes-server=1.34.3", "kubernetes-client=1.34.3", "kubernetes-helm=4.2", "etcd=3.4",
-    "traefik=3.7", "caddy=2.11", "buildah", "netavark", "runc", "vault=1.21", "actionlint",
+    "traefik=3.7", "caddy=2.11", "runc", "vault=1.21", "actionlint",
 )  # fmt: skip
 NODE_PACKAGES = (
     "containerd", "runc", "containernetworking-plugins", "catatonit", "busybox-static",
     "dnsmasq-base", "libnetfilter-conntrack3", "libnfnetlink0",
 )  # fmt: skip
-HOST_PACKAGES = ("sudo", "docker.io", "containerd", "runc", "prometheus")
+HOST_PACKAGES = (
+    "sudo",
+    "docker.io",
+    "containerd",
+    "runc",
+    "prometheus",
+    "slirp4netns",
+    "libslirp0",
+)
 COMPOSE = "docker-compose=5.5"
 
 

@@ -1,13 +1,11 @@
-"""Builds the Dockerfile with buildah, without Docker and without a registry. Needs root.
+"""Builds the Dockerfile with Docker, on the host of tests/campaigns/walkthroughs/host.py.
 
 The base image is made from Debian's packages and conda-forge's Python to resemble the official
 one: Python in /usr/local, without bytecode and without a compiler. It is kept for later runs.
 Unless EG_TEST_REBUILD is set, it turns off the optimisation of the compiler that the Dockerfile
 installs, which saves minutes. `make test-compiled` tests the optimised code.
-Everything that buildah stores is in `CACHE`, apart from the user's own containers.
 """
 
-import hashlib
 import json
 import os
 import re
@@ -19,13 +17,15 @@ from pathlib import Path
 from tests.support import programs
 from tests.support.paths import ROOT
 
-CACHE = programs.prefix().parent / "image"
-# The variables that lead pip to a mirror.
-_PASSED = re.compile(r"PIP_(INDEX_URL|EXTRA_INDEX_URL|TRUSTED_HOST|CERT|FIND_LINKS|\w*TIMEOUT)")
-_DEFAULT_BASE = re.compile(r"^ARG BASE=python:([0-9.]+)-slim-(\w+)$", re.MULTILINE)
+REGISTRY = "registry.example.com"
 # mypyc puts -O3 after CFLAGS, and the last of these options counts.
 QUICK_COMPILER = "/usr/local/bin/gcc"
-_WRAPPER = "" if os.environ.get("EG_TEST_REBUILD") else '#!/bin/sh\nexec /usr/bin/gcc "$@" -O0\n'
+_BUILD_LIMIT_S = 1800
+# The variables that lead pip to a mirror.
+_PASSED = re.compile(r"PIP_(INDEX_URL|EXTRA_INDEX_URL|TRUSTED_HOST|CERT|\w*TIMEOUT)")
+_BASE, _PYTHON, _SUITE = re.search(
+    r"^ARG BASE=(python:([0-9.]+)-slim-(\w+))$", (ROOT / "Dockerfile").read_text(), re.MULTILINE
+).groups()
 
 
 def run(*command, **options):
@@ -37,117 +37,73 @@ def run(*command, **options):
     return done.stdout
 
 
-class Builder:
-    """buildah with its own storage and configuration."""
+class Docker:
+    """An engine that has the base image, and a terminal in the root of the repository."""
 
-    def __init__(self):
-        self._buildah = programs.require("buildah")
-        (CACHE / "tmp").mkdir(parents=True, exist_ok=True)
-        helpers = json.dumps([str(programs.prefix() / "lib" / "podman")])
-        settings = {
-            "CONTAINERS_CONF": f"[engine]\nhelper_binaries_dir = {helpers}\n"
-            f'[network]\nnetwork_config_dir = "{CACHE}/networks"\n'
-            '[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=8192:8192"]\n',
-            "CONTAINERS_STORAGE_CONF": f'[storage]\ndriver = "{_storage_driver()}"\n'
-            f'graphroot = "{CACHE}/storage"\nrunroot = "{CACHE}/run"\n',
-            "CONTAINERS_REGISTRIES_CONF": "",
-        }
-        self._environment = os.environ | {
-            "PATH": programs.search_path(), "BUILDAH_ISOLATION": "chroot",
-            "TMPDIR": str(CACHE / "tmp"),
-        }  # fmt: skip
-        for variable, text in settings.items():
-            (CACHE / variable.lower()).write_text(text)
-            self._environment[variable] = str(CACHE / variable.lower())
-        # No image comes from a registry, so there are no signatures to ask for.
-        (CACHE / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
-        self._policy = f"--signature-policy={CACHE / 'policy.json'}"
-        self.clean()
-
-    def __call__(self, *words):
-        return run(self._buildah, *words, env=self._environment).strip()
-
-    def clean(self):
-        """Remove all containers, and all images but the base."""
-        self("rm", "--all")
-        for image in json.loads(self("images", "--json")) or ():
-            if not any(name.startswith(f"{_base_name()}:") for name in image["names"] or ()):
-                self("rmi", "--force", image["id"])
-
-    def base(self):
-        """Return the name of the base image, after making it if it is missing."""
-        python, suite = _DEFAULT_BASE.search((ROOT / "Dockerfile").read_text()).groups()
-        if _base_name() in self("images", "--format={{.Name}}").split():
-            return _base_name()
-        with tempfile.TemporaryDirectory(dir=CACHE / "tmp") as folder:
-            root = Path(folder) / "root"
-            _make_root(root, python, suite)
-            container = self("from", self._policy, "scratch")
-            self("add", "--quiet", container, root, "/")
-        path = "/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
-        self("config", f"--env=PATH={path}", container)
-        self("commit", "--quiet", "--rm", self._policy, container, _base_name())
-        return _base_name()
-
-    def build(self, name, context=ROOT, *options):
-        """Build the Dockerfile of a folder."""
-        self(
-            "build", "--pull=never", "--network=host", "--jobs=2", "--layers", self._policy,
-            f"--build-arg=BASE={self.base()}", f"--tag={name}", *_pip_options(), *options, context,
-        )  # fmt: skip
-
-    def push(self, name, target):
-        """Push an image to a registry without TLS."""
-        self("push", "--quiet", "--tls-verify=false", self._policy, name, f"docker://{target}")
-
-    def create(self, name):
-        """Return a new container of an image."""
-        return self("from", "--pull=never", self._policy, name)
+    def __init__(self, terminal):
+        self.terminal = terminal
+        terminal.limit_s = _BUILD_LIMIT_S
+        additions = _write_additions(terminal.scratch / "additions")
+        terminal.run(f"""
+            sudo systemctl start docker
+            docker import {_base_files()} base-files
+            sudo docker build --tag {_BASE} {additions}
+            cd {ROOT}
+        """)
 
     def open(self, name):
-        """Return the root folder of an image, and the settings of its process."""
-        root = self("mount", self.create(name))
-        return Path(root), json.loads(self("inspect", "--type=image", name))["OCIv1"]["config"]
+        """Return a folder with the files of an image, and the settings of its process."""
+        root = Path(tempfile.mkdtemp(dir=self.terminal.scratch))
+        root.chmod(0o755)
+        self.terminal.run(f"docker export $(docker create {name}) | sudo tar -x -C {root}")
+        return root, json.loads(self.terminal.run(f"docker inspect {name}"))[0]["Config"]
 
 
-def _pip_options():
-    """Return the mounts that give pip in the build the mirror and the CA of this environment."""
-    lines, options = ["[global]"], [f"--volume={CACHE / 'pip.conf'}:/etc/pip.conf:ro"]
-    for variable, value in os.environ.items():
-        if found := _PASSED.fullmatch(variable):
-            lines += [f"{found[1].lower().replace('_', '-')} = {value}"]
-            if value.startswith("/") and Path(value).exists():
-                options += [f"--volume={value}:{value}:ro"]
-    (CACHE / "pip.conf").touch(0o600)  # the address of a mirror can contain a password
-    (CACHE / "pip.conf").write_text("\n".join(lines))
-    return options
+def _write_additions(folder):
+    """Return a context that gives the base image the mirror and the CA of this environment."""
+    (folder / "files/etc").mkdir(parents=True)
+    folder.chmod(0o700)  # the address of a mirror can contain a password
+    (folder / "Dockerfile").write_text("FROM base-files\nCOPY files /\n")
+    settings = {
+        found[1].lower().replace("_", "-"): value
+        for variable, value in os.environ.items()
+        if (found := _PASSED.fullmatch(variable))
+    }
+    if "cert" in settings:
+        shutil.copy(settings["cert"], folder / "files/etc/pip.crt")
+        settings["cert"] = "/etc/pip.crt"
+    lines = ["[global]", *(f"{key} = {value}" for key, value in settings.items())]
+    (folder / "files/etc/pip.conf").write_text("\n".join(lines))
+    if not os.environ.get("EG_TEST_REBUILD"):
+        compiler = folder / f"files{QUICK_COMPILER}"
+        compiler.parent.mkdir(parents=True)
+        compiler.write_text('#!/bin/sh\nexec /usr/bin/gcc "$@" -O0\n')
+        compiler.chmod(0o755)
+    return folder
 
 
-def _base_name():
-    default = _DEFAULT_BASE.search((ROOT / "Dockerfile").read_text())[0]
-    return f"localhost/base-{hashlib.sha256((default + _WRAPPER).encode()).hexdigest()[:8]}"
+def _base_files():
+    """Return the archive of the base image, after making it if it is missing."""
+    archive = programs.prefix() / f"python-{_PYTHON}-{_SUITE}.tar"
+    if not archive.exists():
+        with tempfile.TemporaryDirectory(dir=programs.prefix()) as folder:
+            _make_root(Path(folder, "root"))
+            run("tar", "--create", "--file=files.tar", "--directory=root", ".", cwd=folder)
+            Path(folder, "files.tar").rename(archive)
+    return archive
 
 
-def _storage_driver():
-    """Return overlay if it can work in the cache folder. vfs copies each layer instead."""
-    is_known = "overlay" in Path("/proc/filesystems").read_text()
-    return "overlay" if is_known and "overlay" not in run("stat", "-f", "-c%T", CACHE) else "vfs"
-
-
-def _make_root(root, python, suite):
+def _make_root(root):
     micromamba, debootstrap = programs.require("micromamba"), programs.require("debootstrap")
     mirror = os.environ.get("EG_TEST_DEBIAN_MIRROR", "").split()
     packages = "--include=ca-certificates,netbase,tzdata"
     # In a mount namespace, so that the /proc of an interrupted run does not stay mounted.
-    run("unshare", "--mount", debootstrap, "--variant=minbase", packages, suite, root, *mirror)
+    run("unshare", "--mount", debootstrap, "--variant=minbase", packages, _SUITE, root, *mirror)
     shutil.rmtree(root / "usr/local")
     run(
         micromamba, "create", "--yes", "--quiet", "--always-copy", "--no-pyc", "--prefix",
         root / "usr/local", "--relocate-prefix=/usr/local", "--channel=conda-forge",
-        "--override-channels", f"python={python}", "pip",
+        "--override-channels", f"python={_PYTHON}", "pip",
     )  # fmt: skip
     for path in [*(root / "usr/local").rglob("__pycache__"), root / "var/cache/apt/archives"]:
         shutil.rmtree(path)
-    if _WRAPPER:
-        (root / QUICK_COMPILER[1:]).write_text(_WRAPPER)
-        (root / QUICK_COMPILER[1:]).chmod(0o755)

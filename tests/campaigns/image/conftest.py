@@ -1,42 +1,35 @@
 """One build of the image for all tests, and a pod in which its containers run."""
 
-import os
-import re
 from itertools import count
 
 import pytest
 
-from tests.campaigns.image.build import Builder
+from sidecar import __version__
+from tests.campaigns.image.build import REGISTRY, Docker
 from tests.campaigns.image.containers import Container
+from tests.campaigns.walkthroughs.host import host
 from tests.support import programs
 from tests.support.manual_commands import assigned
-from tests.support.paths import ROOT
 from tests.system.integration.namespaces import Namespace
 
 
 @pytest.fixture(scope="session")
-def builder():
-    if os.geteuid():
-        needs_root = "building and running the image needs root"
-        (pytest.fail if os.environ.get("EG_TEST_REQUIRE_PROGRAMS") else pytest.skip)(needs_root)
+def docker(tmp_path_factory):
     programs.require("runc")
-    made = Builder()
-    yield made
-    made.clean()
+    with host(tmp_path_factory.mktemp("host"), online=True) as terminal:
+        yield Docker(terminal)
 
 
 @pytest.fixture(scope="session")
-def image(builder):
-    """The image that the command of the manual builds, with buildah in the place of Docker."""
+def image(docker):
+    """The image that the command of the manual builds."""
     (command,) = assigned(__file__, "docs/start/install.md")
-    name, context = re.fullmatch(r"docker build -t (\S+) (\S+)", command).groups()
-    name = name.replace("REGISTRY", "localhost")
-    builder.build(name, ROOT / context)
-    return builder.open(name)
+    docker.terminal.run(command.replace("REGISTRY", REGISTRY))
+    return docker.open(f"{REGISTRY}/epochgate:{__version__}")
 
 
 @pytest.fixture
-def network(builder):
+def network(docker):
     made = Namespace()
     made.run(programs.require("ip"), "link", "set", "lo", "up")
     with made.inside():

@@ -5,10 +5,10 @@ import io
 import json
 import os
 import re
+import shlex
 import sys
 import tarfile
 import threading
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -161,15 +161,15 @@ def test_the_injector_starts_with_the_template_of_the_chart(start, config):
 
 # Builds are fixtures of the module, so that they run before a test enters the pod's network.
 @pytest.fixture(scope="module")
-def target(builder, image):
-    builder.build("localhost/intercept", ROOT, "--target=intercept")
-    return builder.open("localhost/intercept")
+def target(docker, image):
+    docker.terminal.run("docker build --target intercept -t intercept .")
+    return docker.open("intercept")
 
 
 @pytest.fixture(scope="module")
-def again(builder):
-    builder.build("localhost/again", ROOT, "--no-cache")
-    return builder.open("localhost/again")
+def again(docker):
+    docker.terminal.run("docker build --no-cache -t again .")
+    return docker.open("again")
 
 
 def test_both_targets_install_the_rules_with_net_admin_alone(target, start, config):
@@ -203,9 +203,9 @@ def test_the_image_has_labels_and_the_chart_but_no_debug_symbols(image):
     assert [path for path in libraries if b".debug_info\0" in path.read_bytes()] == []
 
 
-def test_the_compile_step_gives_the_same_files_twice(builder, image):
+def test_the_compile_step_gives_the_same_files_twice(docker, image):
     """Repeats this step of the Dockerfile with full optimisation, but for only one module."""
-    builder.build("localhost/build", ROOT, "--target=build")
+    docker.terminal.run("docker build --target build -t build .")
     steps = re.findall(
         r"^RUN (.*)", (ROOT / "Dockerfile").read_text().replace("\\\n", ""), re.MULTILINE
     )
@@ -214,18 +214,12 @@ def test_the_compile_step_gives_the_same_files_twice(builder, image):
         rm -rf {QUICK_COMPILER} mypyc dist build
         find . -name '*.so' -not -path './tools/*' -delete
         sed -i '\\|^  "sidecar/.*py",$|{{/clock/!d}}' pyproject.toml
-        ({step}) >&2
+        ({step}) >/dev/null
         python -m zipfile -e dist/*.whl unpacked
         find unpacked -name '*.so' -exec sha256sum {{}} + | sort
     """
-
-    def compile_once(_):
-        return builder(
-            "run", "--network=host", builder.create("localhost/build"), "sh", "-c", script
-        )
-
-    with ThreadPoolExecutor() as threads:
-        first, second = threads.map(compile_once, range(2))
+    command = f"docker run --rm build sh -c {shlex.quote(script)}"
+    first, second = (docker.terminal.run(command) for _ in range(2))
     assert "sidecar/runtime/host/clock." in first
     assert first == second
 

@@ -55,8 +55,11 @@ def _cgroups():
 
 
 @contextmanager
-def host(folder):
-    """Yield a terminal of a user who is not root. `folder` becomes this user's."""
+def host(folder, *, online=False):
+    """Yield a terminal of a user who is not root. `folder` becomes this user's.
+
+    With `online`, the host can download packages like a process of this machine.
+    """
     variables = {
         "CGROUPS": _cgroups(), "TOOLS": programs.host_tools(), "TESTER": str(_TESTER),
         "COMPOSE": programs.require("docker-compose", programs.compose_tools() / "bin"),
@@ -90,7 +93,24 @@ def host(folder):
                 command=Path(sys.executable).with_name("epochgate"),
             )
         )  # fmt: skip
+        if online:
+            stack.enter_context(_uplink(first))
+            terminal.until("ip route", "default")
+            terminal.run("echo nameserver 10.0.2.3 | sudo tee /etc/resolv.conf")  # of slirp4netns
         yield terminal
+
+
+@contextmanager
+def _uplink(pid):
+    """Make the outgoing connections of a host for it, which changes no setting of this machine."""
+    tools = programs.host_tools()
+    command = [
+        tools / "usr/bin/slirp4netns", "--configure", "--disable-host-loopback", "--exit-fd=0",
+        "--netns-type=path", f"/proc/{pid}/ns/net", "uplink",
+    ]  # fmt: skip
+    libraries = {"LD_LIBRARY_PATH": str(next(tools.glob("usr/lib/*/libslirp.so.0")).parent)}
+    with subprocess.Popen(command, stdin=subprocess.PIPE, env=libraries):
+        yield
 
 
 def _print_logs(folder):

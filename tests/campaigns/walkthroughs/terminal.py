@@ -32,6 +32,7 @@ class Terminal:
         """`enter` is a command that runs the shell, for example in other namespaces."""
         self.scratch = folder / ".terminal"
         self.scratch.mkdir(parents=True)
+        self.limit_s = COMMAND_S
         self._count = 0
         path = f"{Path(sys.executable).parent}:{os.environ['PATH']}:/usr/sbin"
         env = {
@@ -57,7 +58,7 @@ class Terminal:
         output = self.scratch / f"{self._count}.out"
         line = f"eval {shlex.quote(command)} </dev/null >{shlex.quote(str(output))} 2>&1; echo $?\n"
         self._bash.stdin.write(line.encode())
-        is_done = select.select([self._bash.stdout], [], [], COMMAND_S)[0]
+        is_done = select.select([self._bash.stdout], [], [], self.limit_s)[0]
         assert is_done, f"does not end: {command}\n{output.read_text()}"
         return int(self._bash.stdout.readline()), output.read_text(errors="replace")
 
