@@ -264,7 +264,10 @@ def arguments():
     parser.add_argument("--first", nargs="+", help="tests of the first group")
     parser.add_argument("--second", nargs="+", help="tests of the second group")
     parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="runs at a time")
-    return parser.parse_args()
+    chosen = parser.parse_args()
+    if missing := [path for path in chosen.module if not path.exists()]:
+        parser.error(f"{missing[0]} does not exist")
+    return chosen
 
 
 def main():
