@@ -194,8 +194,9 @@ async def test_http_1_0_is_denied_on_a_unix_socket(
         answer = await world.ask(b"GET / HTTP/1.0\r\nHost: a\r\n\r\n")
         assert (answer.status, answer.reason) == (505, "EG008")
         assert world.service.received == []
-    async with running() as world:
-        assert (await world.ask(b"GET / HTTP/1.0\r\nHost: a\r\n\r\n")).status == 200
+    for inspected in (False, True):
+        async with running(records_traceparent=inspected) as world:
+            assert (await world.ask(b"GET / HTTP/1.0\r\nHost: a\r\n\r\n")).status == 200
 
 
 async def test_a_stale_socket_is_replaced(tmp_path: Path) -> None:
