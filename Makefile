@@ -47,7 +47,7 @@ demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see th
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign' --ignore=tests/campaigns)
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign' --ignore=tests/campaigns --ignore=tests/system/integration)
 
 # These tests do not depend on each other, and one file has most of them, so each worker takes the next test.
 walkthroughs: $(READY) ### run the commands that people type, against whole fleets and fresh installations

@@ -71,6 +71,7 @@ async def next_beat(hand, keys):
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.campaign
 async def test_replaced_key_files_are_used_once_the_trust_document_lists_them(hand, authority):
     authority.start()
     await next_beat(hand, OLD)
@@ -93,6 +94,7 @@ async def test_replaced_key_files_are_used_once_the_trust_document_lists_them(ha
     assert authority.end() == 0
 
 
+@pytest.mark.campaign
 async def test_a_restart_with_new_keys_keeps_the_state_and_finds_the_trust_document(
     hand, authority
 ):
@@ -110,6 +112,7 @@ async def test_a_restart_with_new_keys_keeps_the_state_and_finds_the_trust_docum
     assert (made.trust.version, made.state) == (2, "halt")
 
 
+@pytest.mark.campaign
 async def test_a_first_start_with_new_keys_finds_the_trust_document_on_the_peers(hand, authority):
     publish(hand, NEW)
     install(authority, NEW)
@@ -128,6 +131,7 @@ async def test_a_first_start_with_new_keys_finds_the_trust_document_on_the_peers
     assert (await logged(authority, "too-few-peers"))["level"] == "error"
 
 
+@pytest.mark.campaign
 def test_an_unlisted_key_is_not_blamed_alone_if_no_peer_answers(hand, authority):
     install(authority, {Role.WITNESS: NEW[Role.WITNESS]})
     for server in hand.valkeys:

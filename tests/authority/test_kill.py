@@ -64,6 +64,7 @@ async def run_until_beats(folder: Path, server: ValkeyServer, above: int) -> int
     return number_on(server)
 
 
+@pytest.mark.campaign
 async def test_killed_authority_never_uses_a_number_again_with_empty_peers(
     valkeys: Three, tmp_path: Path
 ) -> None:

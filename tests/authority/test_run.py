@@ -104,6 +104,7 @@ def authorities(world: World, tmp_path: Path) -> Iterator[tuple[Authority, Autho
     two.end(signal.SIGKILL)
 
 
+@pytest.mark.campaign
 async def test_one_replica_of_two_keeps_the_gate_open(
     world: World, authorities: tuple[Authority, Authority]
 ) -> None:
@@ -128,6 +129,7 @@ async def test_one_replica_of_two_keeps_the_gate_open(
     await world.until(503, "EG102")
 
 
+@pytest.mark.campaign
 async def test_the_authority_spreads_a_halt_from_one_peer_to_all(
     world: World, authorities: tuple[Authority, Authority]
 ) -> None:

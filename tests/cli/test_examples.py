@@ -79,6 +79,7 @@ def test_the_figures_are_written_with_the_full_results_and_their_plots(tmp_path)
     assert written == {"README.md", "RESULTS.md", "plots"}
 
 
+@pytest.mark.campaign
 def test_the_earlier_names_of_pages_still_work():
     assert run("./docs/halts.md").stdout_bytes == (ROOT / "docs/operate/halts.md").read_bytes()
     moved = yaml.safe_load((ROOT / "docs/moved.yaml").read_text())

@@ -80,6 +80,7 @@ def test_a_model_needs_a_name_and_a_path(file: Path, given: str) -> None:
     assert "NAME=PATH" in result.output
 
 
+@pytest.mark.campaign
 def test_a_large_file_has_a_bar_on_a_terminal(file: Path, tmp_path: Path) -> None:
     with (tmp_path / "weights").open("wb") as weights:
         weights.truncate(2**30)  # a hole

@@ -32,6 +32,7 @@ def test_the_command_line_lists_the_roles_too() -> None:
     assert "Example" in said.stdout
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("role", sorted(ROLES))
 def test_a_missing_file_is_one_error(role: str, tmp_path: Path) -> None:
     said = run("sidecar", "run", role, "--config", str(tmp_path / "none.yaml"))

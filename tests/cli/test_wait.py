@@ -76,6 +76,7 @@ def test_all_waits_for_listed_instances_without_a_report(fleet: Fleet, sidecars:
     assert f"key {KEYS[1][:16]} (does not report)" in done.stderr
 
 
+@pytest.mark.campaign
 def test_watch_ends_with_the_last_instance_and_prints_the_count(
     fleet: Fleet, sidecars: Reporting
 ) -> None:

@@ -64,6 +64,7 @@ def add_reader(valkey):
     valkey.do("ACL", "SETUSER", *rules.replace("@DOMAIN@", builders.DOMAIN).split()[1:])
 
 
+@pytest.mark.campaign
 def test_from_a_start_without_peers_to_sigterm_with_an_open_stream(console, valkey, tmp_path):
     console.start()
     console.wait_until_listening()

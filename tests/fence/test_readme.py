@@ -125,6 +125,7 @@ def port(node: Path) -> Iterator[int]:
         child.kill()
 
 
+@pytest.mark.campaign
 @needs_node
 def test_the_node_code_agrees_with_the_check(node: Path) -> None:
     """Test each length of the hashed text around the block boundaries, and each kind of fault."""

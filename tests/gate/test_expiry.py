@@ -2,6 +2,7 @@
 
 import asyncio
 
+import pytest
 from click.testing import CliRunner
 
 from sidecar.cli.status import status
@@ -46,6 +47,7 @@ async def check_warns(world, process, port, end):
     assert float((await metrics(world, port))[name]) == end / 1000
 
 
+@pytest.mark.campaign
 @both()
 async def test_a_sidecar_warns_until_the_epoch_is_renewed(world):
     end, sidecar = put_epoch(world, 6), world.sidecar
@@ -69,6 +71,7 @@ async def test_a_sidecar_that_starts_after_the_expiry_names_it(world):
     assert "epoch 1 expired 2 days ago" in await shown(world.sidecar.status)
 
 
+@pytest.mark.campaign
 async def test_an_authority_warns_too(world, tmp_path, monkeypatch):
     monkeypatch.setenv("EPOCHGATE_BEAT_INTERVAL", "1s")
     end = put_epoch(world, 6)

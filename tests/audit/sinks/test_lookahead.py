@@ -124,6 +124,7 @@ async def test_nothing_is_left_out_while_the_receiver_rejects_everything(world, 
     one.assert_accounted()
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("old", [0, 100])
 async def test_a_fault_of_the_receiver_costs_no_record_whenever_it_begins_and_ends(world, old):
     for begin in range(0, 260, 7):

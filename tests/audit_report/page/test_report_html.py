@@ -138,6 +138,7 @@ def test_a_time_that_is_no_date_does_not_prevent_the_page():
     assert words.time(2**53 - 1) in text_of(render(report))
 
 
+@pytest.mark.campaign
 @pytest.mark.slow
 def test_in_a_browser_hostile_text_runs_nothing_and_fits_a_phone_and_paper(tmp_path):
     file = tmp_path / "report.html"

@@ -64,6 +64,7 @@ def test_a_folder_that_cannot_be_used_is_refused(driver: IssuerDriver, tmp_path:
         routes(driver, tmp_path, Role.WITNESS)
 
 
+@pytest.mark.campaign
 @pytest.mark.trust(roles=WITNESSED)
 @pytest.mark.sidecar(audit__checkpointPeriod="100ms")
 async def test_the_witness_of_the_authority_fulfils_the_requirement_of_an_epoch(

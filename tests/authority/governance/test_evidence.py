@@ -3,6 +3,7 @@
 import asyncio
 import signal
 
+import pytest
 from click.testing import CliRunner
 
 from sidecar.audit_report import governance
@@ -14,6 +15,7 @@ from tests.support import builders
 from tests.system.integration.harness import HOST, Hand
 
 
+@pytest.mark.campaign
 async def test_a_pod_is_listed_at_a_clean_stop_and_exported_after_a_restart(valkeys, tmp_path):
     hand = Hand(valkeys)
     keys = {"beat": "beat.key", "log": "log.key"}

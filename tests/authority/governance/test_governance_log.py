@@ -232,6 +232,7 @@ def authority_of(folder: Path, hand: Hand) -> Iterator[Authority]:
         hand.close()
 
 
+@pytest.mark.campaign
 @pytest.mark.redis
 @pytest.mark.slow
 async def test_epoch_halt_clear_and_rotation_appear_once_each_also_over_a_kill(
@@ -275,6 +276,7 @@ async def test_epoch_halt_clear_and_rotation_appear_once_each_also_over_a_kill(
             assert entries[-1].type == "stop"
 
 
+@pytest.mark.campaign
 @pytest.mark.redis
 @pytest.mark.slow
 async def test_an_authority_without_its_log_signs_no_beat_but_still_spreads_halts(

@@ -152,6 +152,7 @@ def test_invalid_lines_are_reported_on_stderr(folder: Path) -> None:
     assert "\x1b" not in done.stderr
 
 
+@pytest.mark.campaign
 def test_tail_follows_what_is_appended(folder: Path) -> None:
     journal = journals.open_journal(folder)
     command = [sys.executable, "-m", "sidecar", "audit", "tail", str(folder), "-n", "1", "-f"]

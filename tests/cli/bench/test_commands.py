@@ -55,6 +55,7 @@ async def servers(aiohttp_raw_server, monkeypatch):
     return found
 
 
+@pytest.mark.campaign
 async def test_both_sides_get_the_same_arrivals_in_random_order_with_new_prompts(servers):
     done = await servers.bench("-H", "Authorization: Bearer secret", "-o", "json", "--pairs", "20")
     (result,) = json.loads(done.stdout)["results"]

@@ -25,6 +25,7 @@ def bench(direct, gated, *options):
     return CliRunner().invoke(epochgate, [*line.split(), *options])
 
 
+@pytest.mark.campaign
 def test_both_sides_get_the_message_of_the_file(tmp_path):
     (file := tmp_path / "request.bin").write_bytes(b"\x0a\x03big\xff")
     with grpc_service(TRITON) as direct, grpc_service(TRITON, PERMIT) as gated:

@@ -61,6 +61,7 @@ def test_an_epoch_older_than_the_newest_needs_force(operator):
     assert operator.issue("--force").exit_code == 0
 
 
+@pytest.mark.campaign
 def test_only_a_running_authority_shows_that_the_clock_is_ahead(operator):
     operator.issue()
     operator.on_peers("ACL", "SETUSER", "default", "-time", "-info")

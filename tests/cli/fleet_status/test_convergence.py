@@ -174,6 +174,7 @@ def test_watch_names_late_instances_and_exits_124(fleet: Fleet, sidecars: Report
     )
 
 
+@pytest.mark.campaign
 @pytest.mark.redis
 def test_a_terminal_sees_the_table_change_until_all_are_there(
     fleet: Fleet, sidecars: Reporting

@@ -28,6 +28,7 @@ def start_over(operator, domain):
     return run
 
 
+@pytest.mark.campaign
 def test_the_authority_of_the_earlier_deployment_is_named(operator):
     operator.issue()
     operator.issue()

@@ -98,6 +98,7 @@ def test_peers_that_answer_without_reports_are_not_called_down(fleet):
     assert "start the peers" not in shown.stderr
 
 
+@pytest.mark.campaign
 def test_wait_finds_the_one_closed_gate_among_3502(fleet):
     store(fleet.servers[0], range(2, 3503), is_shared=True)
     (closed,) = store(fleet.servers[0], [1], is_shared=True, state="contained")

@@ -12,6 +12,7 @@ def operator(valkeys, tmp_path):
     return Operator(tmp_path, valkeys)
 
 
+@pytest.mark.campaign
 def test_the_user_learns_what_a_frozen_peer_means(operator, monkeypatch):
     monkeypatch.setattr("sidecar.cli.options.peer_options.TIMEOUT_MS", 1000)
     operator.servers[0].pause()

@@ -62,6 +62,7 @@ def test_missing_or_superfluous_options_are_refused(cases_file: Path) -> None:
     assert (done.exit_code, "with --routes" in done.stderr) == (2, True)
 
 
+@pytest.mark.campaign
 def test_a_built_policy_can_be_measured(tmp_path: Path) -> None:
     rules = [
         {"action": "permit", "headers": [], "in_flight": "cut", "methods": ["POST"],

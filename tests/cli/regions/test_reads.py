@@ -12,6 +12,7 @@ from tests.cli.regions.two_regions import INCOMPLETE, assert_unreached
 pytestmark = pytest.mark.redis
 
 
+@pytest.mark.campaign
 def test_wait_names_the_region_whose_reports_it_cannot_read(both):
     both.issue()
     both.east.report(epoch=Mark(seq=1, sha256=both.newest()["sha256"]))
@@ -44,6 +45,7 @@ def test_a_log_is_not_judged_without_its_region(both):
     assert (result.exit_code, "may form a region" in result.stderr) == (69, True)
 
 
+@pytest.mark.campaign
 def test_a_log_that_a_region_refuses_fails_and_the_advice_completes_it(both, monkeypatch):
     monkeypatch.setattr("sidecar.cli.governance.recover.WAIT_MS", 0)
     both.issue()

@@ -85,6 +85,7 @@ async def test_a_damaged_or_foreign_index_is_built_again(logs, written, damage):
         assert subject.complaints[0].startswith("The index is built again")
 
 
+@pytest.mark.campaign
 async def test_recovers_from_damage_and_from_a_kill_while_it_runs(tmp_path, written, monkeypatch):
     monkeypatch.setattr(index, "RETRY_S", 0.1)
     async with running([tmp_path / "logs"], tmp_path) as subject:

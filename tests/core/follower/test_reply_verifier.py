@@ -173,6 +173,7 @@ def test_a_cached_beat_expires_with_its_key() -> None:
     assert (heard.beats, heard.faults) == ((), (Reason.KEY_REVOKED,))
 
 
+@pytest.mark.campaign
 def test_the_caches_are_limited_however_many_invalid_objects_peers_serve(
     verifier: ReplyVerifier,
 ) -> None:

@@ -3,6 +3,8 @@
 import gc
 from types import FunctionType, MethodType, ModuleType
 
+import pytest
+
 from sidecar.core.issuer import fleet, report_proofs
 from sidecar.core.issuer.events import Condition, WritePeer
 from sidecar.core.issuer.reading import pod_search
@@ -24,6 +26,7 @@ def objects_of(root: object) -> int:
     return count
 
 
+@pytest.mark.campaign
 def test_nothing_is_left_of_instances_that_come_and_go() -> None:
     world, counts = World(), []
     steady = Pod(world, 1)

@@ -45,6 +45,7 @@ def rounded(found, step_ms):
     return replace(found, requests=requests, busy_ms=round(found.busy_ms / step_ms) * step_ms)
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize(
     ("step_ms", "second_ms"),
     [(0.25, 0), (0.001, 3)],

@@ -53,6 +53,7 @@ def test_a_sidecar_that_is_down_does_not_conform() -> None:
     assert "a running sidecar that did not say who it is" in done.output
 
 
+@pytest.mark.campaign
 def test_a_check_removes_its_deployment(tmp_path: Path) -> None:
     arguments = ["conformance", "--only", "traced_request", "-o", "json"]
     done = CliRunner(env={"TMPDIR": str(tmp_path)}).invoke(epochgate, arguments)

@@ -1,9 +1,12 @@
 """A sidecar of a local fleet reports the ports that it chose."""
 
+import pytest
+
 from sidecar.deployment.local_fleet import processes
 from sidecar.runtime.config import read
 
 
+@pytest.mark.campaign
 def test_urls_are_known_once_the_sidecar_listens(fleet):
     sidecar = fleet.sidecars[0]
     assert sidecar.url == "http://127.0.0.1:0"

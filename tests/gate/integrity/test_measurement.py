@@ -223,6 +223,7 @@ async def test_a_change_with_an_unchanged_stamp_is_found_after_the_period(
         await rig.until(lambda found: found.models["weights"] == "0" * 64)
 
 
+@pytest.mark.campaign
 async def test_small_files_are_read_while_a_large_one_is_read(
     rig: Rig, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -297,6 +298,7 @@ async def test_a_defect_ends_the_task_with_its_error(
         await rig.measurer.run(rig.told.append)
 
 
+@pytest.mark.campaign
 async def test_the_event_loop_is_not_blocked_while_files_are_read(rig: Rig) -> None:
     """The test does not measure time.
 

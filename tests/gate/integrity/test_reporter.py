@@ -107,6 +107,7 @@ async def test_a_file_that_cannot_be_read_is_a_warning(rig: Rig, tmp_path: Path)
     assert json.loads(rig.lines.getvalue().splitlines()[-1])["level"] == "warning"
 
 
+@pytest.mark.campaign
 async def test_settings_that_differ_from_the_file_have_no_digest(rig: Rig, tmp_path: Path) -> None:
     task = asyncio.get_running_loop().create_task(rig.measuring.run(None))
     in_effect = fingerprint.digest(rig.loaded.origins)

@@ -86,6 +86,7 @@ async def test_reading_pauses_if_a_client_pipelines_too_much() -> None:
             assert (await client.response()).status == 200
 
 
+@pytest.mark.campaign
 async def test_reading_pauses_if_a_client_sends_requests_but_reads_no_response() -> None:
     async with running() as world:
         world.hold()

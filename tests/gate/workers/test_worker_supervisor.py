@@ -35,6 +35,7 @@ def highest_descriptor() -> int:
     return max(int(path.name) for path in Path("/proc/self/fd").iterdir())
 
 
+@pytest.mark.campaign
 async def test_a_worker_that_cannot_start_is_retried_with_growing_pauses(
     tmp_path: Path, capfd: object
 ) -> None:

@@ -48,6 +48,7 @@ def call(url, body=None, ca=None):
         return None
 
 
+@pytest.mark.campaign
 def test_it_takes_a_new_certificate_while_it_runs_and_serves_while_it_drains(file):
     first, second = Authority(file.parent, "first"), Authority(file.parent, "second")
     first.issue("server")

@@ -28,6 +28,7 @@ def permits(body: PolicyBody) -> list[bool]:
     ]
 
 
+@pytest.mark.campaign
 @settings(deadline=None)  # compiles two policies each time
 @given(policies, policies)
 def test_the_effect_of_random_changes_holds_for_every_request(

@@ -67,6 +67,7 @@ def permits(raw):
     return {number for number, one in enumerate(decisions) if isinstance(one, Permit)}
 
 
+@pytest.mark.campaign
 def test_the_effect_of_random_changes_holds_during_halts():
     rng, old = random.Random(1), body(ALL)
     for _ in range(400):

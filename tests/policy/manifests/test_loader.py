@@ -48,6 +48,7 @@ def test_all_problems_of_a_policy_are_reported_at_once(file: Path) -> None:
     assert len(found(file, text, loader.POLICY)) == 4
 
 
+@pytest.mark.campaign
 def test_ten_thousand_rules_can_be_loaded(tmp_path: Path) -> None:
     rules = (
         f"    - name: r{number}\n      action: permit\n      methods: [POST]\n"

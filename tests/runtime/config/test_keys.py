@@ -83,6 +83,7 @@ def test_values_are_shown_as_they_are_written() -> None:
     assert Field("x", Unit.COUNT, "").show(3) == "3"
 
 
+@pytest.mark.campaign
 def test_the_descriptions_are_the_same_when_python_drops_docstrings() -> None:
     program = "from sidecar.runtime.config.keys import KINDS; print(ascii(KINDS))"
     printed = subprocess.check_output([sys.executable, "-OO", "-c", program], text=True)

@@ -87,6 +87,7 @@ def sidecar(tmp_path: Path) -> Sidecar:
     return Sidecar(tmp_path / "sidecar", hand, workers=2)
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("role", ["authority", "sidecar"])
 def test_a_signal_during_the_start_ends_the_process_at_once(role: str, tmp_path: Path) -> None:
     """Process 1 ignores signals without a handler, so the pod would wait for its grace period."""
@@ -112,6 +113,7 @@ def first(sidecar: Sidecar) -> Iterator[First]:
     started.close()
 
 
+@pytest.mark.campaign
 def test_orphans_are_reaped_and_exit_codes_of_workers_are_kept(
     sidecar: Sidecar, first: First
 ) -> None:

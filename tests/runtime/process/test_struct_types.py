@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 # Without `finish_start`, this script ends with a segmentation fault.
 SCRIPT = """
 import asyncio, sys, threading, msgspec
@@ -33,5 +35,6 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.campaign
 def test_two_threads_may_be_the_first_to_decode_a_type():
     assert subprocess.run([sys.executable, "-c", SCRIPT], check=False, timeout=120).returncode == 0

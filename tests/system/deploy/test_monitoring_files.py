@@ -24,6 +24,7 @@ PROMETHEUS, GRAFANA = ROOT / "deploy/prometheus", ROOT / "deploy/grafana"
 RULES = runbook_pages.alert_rules()
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("command", ["check config prometheus.yaml", "test rules alerts_test.yaml"])
 def test_promtool_accepts_the_files(command):
     if shutil.which("promtool") is None:

@@ -1,5 +1,6 @@
 """Sidecars evaluate expressions like the CEL library, including errors."""
 
+import pytest
 from hypothesis import event, given, settings
 from hypothesis import strategies as st
 
@@ -13,6 +14,7 @@ TAPES = st.binary(min_size=120, max_size=120)
 WORLDS = st.lists(st.binary(min_size=80, max_size=80), min_size=1, max_size=3)
 
 
+@pytest.mark.campaign
 @settings(max_examples=300, deadline=None)
 @given(TAPES, WORLDS)
 def test_agrees_on_any_expression(tape: bytes, worlds: list[bytes]) -> None:

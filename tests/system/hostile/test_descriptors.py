@@ -98,6 +98,7 @@ def cpu_ticks(pid: int) -> int:
     return int(stat[11]) + int(stat[12])
 
 
+@pytest.mark.campaign
 @pytest.mark.trust(ttl_ms=10_000)
 async def test_a_flood_never_uses_the_last_file_descriptor(
     limited: World, idle: Callable[[], None]
@@ -117,6 +118,7 @@ async def test_a_flood_never_uses_the_last_file_descriptor(
     assert not any("Too many open files" in line for line in world.sidecar.lines())
 
 
+@pytest.mark.campaign
 @pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [256], indirect=True)
 async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
@@ -136,6 +138,7 @@ async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
             assert b"200" in await answer(good)
 
 
+@pytest.mark.campaign
 @pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [700], indirect=True)
 async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: World) -> None:
@@ -162,6 +165,7 @@ async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: 
     assert "Too many open files" not in world.sidecar.output()
 
 
+@pytest.mark.campaign
 async def test_without_free_descriptors_requests_are_denied_without_a_busy_loop(
     world: World, idle: Callable[[], None]
 ) -> None:

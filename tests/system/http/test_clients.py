@@ -90,6 +90,7 @@ async def test_curl_that_offers_http2_gets_http1():
     assert seen.body == b"abc"
 
 
+@pytest.mark.campaign
 async def test_the_http_client_of_java_gets_http1(tmp_path):
     java = program("java")
     if "jdk.compiler" not in await output(java, "--list-modules"):

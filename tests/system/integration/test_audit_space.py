@@ -17,8 +17,6 @@ from tests.support.valkey import HOST
 from tests.system.integration.harness import LIMIT_S, Sidecar
 from tests.system.integration.reasons import produces
 
-pytestmark = pytest.mark.campaign
-
 SMALL = {"segmentSize": "64KiB", "diskBudget": "512KiB", "retention": "1h"}
 PADDED = "/v1/chat/" + "x" * 500  # for longer records
 

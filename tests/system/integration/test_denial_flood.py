@@ -10,8 +10,6 @@ from tests.support.valkey import HOST, free_port
 from tests.system.integration.harness import LIMIT_S
 from tests.system.integration.test_audit_space import command
 
-pytestmark = pytest.mark.campaign
-
 SMALL = {"segmentSize": "64KiB", "diskBudget": "768KiB"}
 FLOOD = 800  # with a record for each, these denials need more than the budget
 LONG = "x" * 500

@@ -23,8 +23,6 @@ from tests.system.integration.covering import Covering, forged, latest
 from tests.system.integration.harness import TTL_MS, World
 from tests.system.integration.reasons import produces
 
-pytestmark = pytest.mark.campaign
-
 NONCE = {"sync__freshness": "nonce"}
 BOTH = {"sync__freshness": "both"}
 

@@ -26,8 +26,6 @@ from tests.system.integration import test_memory as memory
 from tests.system.integration import test_witness as witness
 from tests.system.integration.harness import HOST, LIMIT_S, World
 
-pytestmark = pytest.mark.campaign
-
 package = integrity.package
 
 DOWN = {"name": "siem", "kind": "http", "url": f"http://{HOST}:1/logs", "required": True}

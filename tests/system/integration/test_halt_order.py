@@ -7,8 +7,6 @@ import pytest
 from tests.system.integration.harness import LIMIT_S, World
 from tests.system.integration.test_scopes import CHAT, begun, opened, rest
 
-pytestmark = pytest.mark.campaign
-
 WORKERS = [pytest.param(count, marks=pytest.mark.sidecar(workers=count)) for count in (1, 2)]
 
 

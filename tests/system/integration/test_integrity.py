@@ -24,8 +24,6 @@ from sidecar.runtime.config.read import read_sidecar
 from tests.system.integration.harness import HOST, LIMIT_S, World
 from tests.system.integration.reasons import produces
 
-pytestmark = pytest.mark.campaign
-
 OFTEN = {"period": "1s"}  # and so changes are looked for each second
 FILES = {"files": [{"name": "weights", "path": "weights"}], **OFTEN}
 BODY = b"weights" * 1000

@@ -14,8 +14,6 @@ import pytest
 from sidecar.core.peers import redis_keys
 from tests.system.integration.harness import LIMIT_S, World
 
-pytestmark = pytest.mark.campaign
-
 BEATS = int(os.environ.get("BEATS", "60"))
 BEATS_PER_EPOCH = 15
 # Objects that exist only at one of the two moments, such as replies and timers. One kept object

@@ -26,8 +26,6 @@ from tests.support import builders
 from tests.system.integration.harness import LIMIT_S, TTL_MS, World
 from tests.system.integration.reasons import produces
 
-pytestmark = pytest.mark.campaign
-
 ALL = (0, 1, 2)
 
 

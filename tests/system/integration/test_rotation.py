@@ -13,8 +13,6 @@ from tests.support.tls import Authority, TlsServer
 from tests.support.valkey import HOST
 from tests.system.integration.harness import LIMIT_S
 
-pytestmark = pytest.mark.campaign
-
 USER = "reader"
 LONG_MS = 4_000  # a busy machine renews such a lease in time
 

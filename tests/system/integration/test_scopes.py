@@ -17,8 +17,6 @@ from tests.support import builders
 from tests.system.integration.harness import HOST, LIMIT_S, World
 from tests.system.integration.reasons import produces
 
-pytestmark = pytest.mark.campaign
-
 CHAT, OTHER = "/v1/chat/completions", "/v1/other"
 GLOBEX = {"x-model": "small", "x-tenant": "globex"}
 NO_RULES = canonical.encode({"_type": policy.TYPE, "name": "none", "rules": []})

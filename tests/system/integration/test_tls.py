@@ -11,7 +11,6 @@ from tests.gate.test_expiry import logged, metrics, shown
 from tests.runtime.process.test_signals import both, until
 
 pytestmark = [
-    pytest.mark.campaign,
     pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl"),
 ]
 TLS = {"certFile": "tls.pem", "clientCaFile": "clients.crt"}

@@ -121,6 +121,7 @@ def test_a_new_process_does_not_wait_for_beats_that_are_old() -> None:
     assert join(first).beat() is not None
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("at_new_claim", [False, True])
 def test_a_signer_that_is_paused_at_any_point_signs_no_number_of_its_successor(
     at_new_claim,
@@ -142,6 +143,7 @@ def test_a_signer_that_is_paused_at_any_point_signs_no_number_of_its_successor(
     assert 10 < point < 24, "all points of a beat were tried"
 
 
+@pytest.mark.campaign
 @pytest.mark.parametrize("is_restored", [False, True])
 @pytest.mark.parametrize("count", [2, 3])
 def test_processes_that_start_together_share_no_number_in_any_order(count, is_restored) -> None:

@@ -103,6 +103,7 @@ async def test_missing_metrics_are_found() -> None:
     assert "metrics missing" in found.seen
 
 
+@pytest.mark.campaign
 async def test_a_folder_without_a_log_does_not_verify(tmp_path: Path) -> None:
     view = Lying()
     view.journal = tmp_path
