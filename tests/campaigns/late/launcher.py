@@ -56,7 +56,7 @@ class Journey:
 
     @classmethod
     def begin(cls, point: str) -> None:
-        cls.point, cls.is_look_due, cls.written = point, not HAS_WIRE, False
+        cls.point, cls.is_look_due, cls.written = point, False, False
 
     @classmethod
     def reach(cls, point: str) -> None:
@@ -114,6 +114,7 @@ def wrap() -> None:
         Journey.reach("before the record")
         decision_id = decision(self, decided, head, *rest)
         Journey.reach("after the record")
+        Journey.is_look_due = not HAS_WIRE  # not earlier, because the log can read the clocks too
         return decision_id
 
     def ended(self: Recorder, *arguments: Any, **options: Any) -> None:
