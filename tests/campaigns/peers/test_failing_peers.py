@@ -5,6 +5,7 @@ side.
 """
 
 import asyncio
+import time
 
 import pytest
 
@@ -18,6 +19,14 @@ pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
 TTL_MS = 4_000  # that of the other fleets
 TURN_MS = 10  # CPU time, so that a busy machine makes little difference
+LOOP_MS = 70  # CPU time of the loop in `slowness` on an ordinary core
+
+
+def slowness():
+    """Return how many times as much CPU time this machine needs as an ordinary one; at least 1."""
+    began_s = time.thread_time()
+    sum(number * number for number in range(10**6))
+    return max(1, (time.thread_time() - began_s) * 1000 / LOOP_MS)
 
 
 async def test_a_failing_peer_costs_no_request_and_never_holds_up_the_event_loop(tmp_path):
@@ -25,7 +34,8 @@ async def test_a_failing_peer_costs_no_request_and_never_holds_up_the_event_loop
     results = await run(tmp_path, [*todo, (ways.password, False)], Options(measures=True))
     assert [result for result in results if not result.served] == []
     assert all(result.beats >= LEASES for result in results)
-    assert [result for result in results if max(result.turns_ms) > TURN_MS] == []
+    limit_ms = TURN_MS * slowness()
+    assert [result for result in results if max(result.turns_ms) > limit_ms] == []
 
 
 async def test_a_rotated_password_costs_no_request(tmp_path):
