@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.campaigns.walkthroughs import terminal as terminals
 from tests.campaigns.walkthroughs.test_examples import SLOW, TEXTS
 
 COMMANDS = {
@@ -15,7 +14,7 @@ COMMANDS = {
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))
-def test_the_example_works(command, terminal, monkeypatch):
-    monkeypatch.setattr(terminals, "COMMAND_S", 900)
+def test_the_example_works(command, terminal):
+    terminal.limit_s = 900
     status, output = terminal.attempt(command)
     assert status == 0, output
