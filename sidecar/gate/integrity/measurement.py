@@ -140,6 +140,10 @@ class Measurer:
         loop = asyncio.get_running_loop()
         ended: asyncio.Future[None] = loop.create_future()
 
+        def report(measurement: Measurement) -> None:
+            if not ended.done():  # the thread can outlast this task, and the audit log
+                on_measurement(measurement)
+
         def failed(error: Exception) -> None:
             if not ended.done():
                 ended.set_exception(error)
@@ -147,7 +151,7 @@ class Measurer:
         def work() -> None:
             try:
                 self._measure_until_stopped(
-                    lambda measurement: _call_in_loop(loop, on_measurement, measurement)
+                    lambda measurement: _call_in_loop(loop, report, measurement)
                 )
             except _StoppedError:
                 pass

@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import os
+import queue
 import sys
 import threading
 from collections.abc import AsyncIterator, Callable
@@ -285,6 +286,25 @@ async def test_measuring_stops_at_once_while_a_large_file_is_read(rig: Rig) -> N
             await rig.until(lambda _: True)
         while any(thread.name == "measure" for thread in threading.enumerate()):
             await asyncio.sleep(0.01)
+
+
+async def test_a_measurement_that_ends_after_the_cancellation_is_not_reported(rig, monkeypatch):
+    """Its record would follow the record `stop`, and the log would look as if it had been cut."""
+    threads, may_go_on = queue.SimpleQueue(), threading.Event()
+    list_files = Measurer._list_files
+
+    def list_late(measurer):
+        threads.put(threading.current_thread())
+        may_go_on.wait(LIMIT_S)
+        list_files(measurer)
+
+    monkeypatch.setattr(Measurer, "_list_files", list_late)
+    async with rig.running():
+        thread = await asyncio.to_thread(threads.get, timeout=LIMIT_S)
+    may_go_on.set()
+    await asyncio.to_thread(thread.join, LIMIT_S)
+    assert rig.measurer.latest is not None
+    assert rig.told == []
 
 
 async def test_a_defect_ends_the_task_with_its_error(
