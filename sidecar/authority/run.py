@@ -22,7 +22,7 @@ from sidecar.authority import (
 )
 from sidecar.authority.archive.folder import ArchiveFolder
 from sidecar.authority.archive.keeper import ArchiveKeeper
-from sidecar.authority.evidence import download
+from sidecar.authority.evidence import download_route
 from sidecar.authority.governance.authority_witness import open_witness
 from sidecar.authority.governance.evidence import EvidenceKeeper
 from sidecar.authority.governance.keeper import GovernanceKeeper
@@ -131,7 +131,7 @@ async def _serve(
     peers = tuple(open_peers(config.peers, START_TIMEOUT_MS).values())
     growth = GrowthWatch(config.state_dir, peers, lambda: (driver.trust, driver.key.key_id))
     status = _status_app(driver, expiries, growth, shutdown)
-    status.router.add_routes([download.route(config.state_dir)])
+    status.router.add_routes([download_route.route(config.state_dir)])
     async with AsyncExitStack() as ports, asyncio.TaskGroup() as tasks:
         runner = await listen(status, config.status, log)
         ports.push_async_callback(runner.cleanup)

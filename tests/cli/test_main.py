@@ -123,6 +123,12 @@ def test_the_list_of_commands_imports_none_of_them() -> None:
     assert done.stdout.splitlines()[-1] == "['sidecar.cli.main']"
 
 
+def test_the_commands_for_epochs_start_without_aiohttp():
+    """Its import reads all certificates of the system twice."""
+    code = "import sys, sidecar.cli.epoch.commands; print('aiohttp' in sys.modules)"
+    assert subprocess.check_output([sys.executable, "-c", code], text=True) == "False\n"
+
+
 def test_a_closed_pipe_causes_no_traceback(tmp_path: Path) -> None:
     done = subprocess.run(
         f"{sys.executable} -m sidecar explain | head -n 1",

@@ -5,7 +5,6 @@ everybody may read the public port. The archive has no policies or routes, which
 confidential paths and headers. Commands read them from the peers.
 """
 
-import asyncio
 import re
 import shutil
 import tarfile
@@ -14,13 +13,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from aiohttp import web
-
 from sidecar.authority.evidence.folder import FILE_MAX_BYTES, GovernanceFolder
 from sidecar.core.reason import ProtocolError, Reason
 
 PATH = "/v1/governance.tar"
-STALL_S = 30.0
 PIECE_BYTES = 256 * 1024
 
 _LAST = "complete"  # an empty file at the end, so that a cut archive is noticed
@@ -29,26 +25,6 @@ _NAME = re.compile(
     r"(checkpoint|log\.vkey|[0-9]{8}\.jsonl|tile(/[0-9a-z]{1,8}(\.p)?){2,9})"
     r"|instances/[0-9-]{10}\.json|signed/[0-9a-f]{64}\.json"
 )
-
-
-def route(state_dir: Path) -> web.RouteDef:
-    """Return the route of the archive. One client is served at a time, to spare the authority."""
-    busy = asyncio.Lock()
-
-    async def serve(request: web.Request) -> web.StreamResponse:
-        if busy.locked():
-            raise web.HTTPTooManyRequests
-        async with busy:
-            response = web.StreamResponse(headers={"Content-Type": "application/x-tar"})
-            await response.prepare(request)
-            pieces = _pack(GovernanceFolder(state_dir))
-            with suppress(OSError):  # the client notices that the last file is missing
-                while piece := await asyncio.to_thread(next, pieces, b""):
-                    async with asyncio.timeout(STALL_S):
-                        await response.write(piece)
-            return response
-
-    return web.get(PATH, serve, allow_head=False)
 
 
 def unpack(archive: IO[bytes], to: Path) -> None:
@@ -72,7 +48,8 @@ def unpack(archive: IO[bytes], to: Path) -> None:
     raise ProtocolError(Reason.NONCANONICAL, "the answer is no complete archive")
 
 
-def _pack(folder: GovernanceFolder) -> Iterator[bytes]:
+def pack(folder: GovernanceFolder) -> Iterator[bytes]:
+    """Yield the archive of a folder in pieces. This blocks."""
     for name, content in folder.public_files():
         if _NAME.fullmatch(name):
             yield _header(name, len(content))

@@ -6,7 +6,7 @@ import tarfile
 import pytest
 from aiohttp import web
 
-from sidecar.authority.evidence import download
+from sidecar.authority.evidence import download, download_route
 from sidecar.authority.evidence.folder import GovernanceFolder
 from sidecar.core.reason import ProtocolError
 from tests.audit_report.builders import Authority
@@ -16,7 +16,7 @@ async def test_the_archive_has_the_public_files_without_policies(tmp_path, aioht
     authority = Authority(tmp_path / "state")
     authority.issue_epoch(at=10)
     app = web.Application()
-    app.router.add_routes([download.route(authority.write())])
+    app.router.add_routes([download_route.route(authority.write())])
     raw = await (await (await aiohttp_client(app)).get(download.PATH)).read()
     download.unpack(io.BytesIO(raw), tmp_path / "copy")
     copy = GovernanceFolder(tmp_path / "copy")

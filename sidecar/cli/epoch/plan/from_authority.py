@@ -18,7 +18,6 @@ from pathlib import Path
 import msgspec
 
 from sidecar import terminal
-from sidecar.authority import state_route
 from sidecar.authority.evidence import download, trust_chain
 from sidecar.authority.evidence.folder import GovernanceFolder, payload_digest
 from sidecar.authority.signing import object_signer
@@ -128,7 +127,7 @@ def _fetch(url: str) -> tuple[_State, list[bytes]]:
     check_url(url)
     base = port_forward.reach_url(url).rstrip("/")
     try:
-        with open_url(base + state_route.PATH, TIMEOUT_S) as reply:
+        with open_url(f"{base}/v1/state", TIMEOUT_S) as reply:
             state = msgspec.json.decode(reply.read(STATE_MAX_BYTES), type=_State)
         problem = _find_doubt(state)
         if problem is None:
