@@ -1,7 +1,8 @@
 """TLS connections to real servers: which are accepted, and the messages about others."""
 
 import asyncio
-import time
+import ssl
+import threading
 from dataclasses import replace
 
 import pytest
@@ -68,17 +69,18 @@ async def test_a_client_certificate_is_sent_to_a_peer_that_requires_one(scene, t
     peer.close()
 
 
-async def test_repeated_tls_connections_do_not_block_the_event_loop(scene):
-    """A new TLS context takes 32 ms, so making one per attempt would block all other peers."""
+async def test_repeated_tls_connections_do_not_block_the_event_loop(scene, monkeypatch):
+    """A new TLS context takes 32 ms, so making one in the loop would block all other peers."""
+    threads, new_context = [], ssl.SSLContext.__new__
+
+    def note_thread(*arguments, **options):
+        threads.append(threading.current_thread())
+        return new_context(*arguments, **options)
+
+    monkeypatch.setattr(ssl.SSLContext, "__new__", staticmethod(note_thread))
     peer = Peer(address(scene), 2_000)
-    await peer.read(("s",), (), 100, b"0")
-    longest = 0.0
     for number in range(10):
+        assert await peer.read(("s",), (), 100, b"%d" % number) == {"s": ()}
         peer.close()
-        task = asyncio.get_running_loop().create_task(peer.read(("s",), (), 100, b"%d" % number))
-        while not task.done():
-            began = time.thread_time()
-            await asyncio.sleep(0)
-            longest = max(longest, time.thread_time() - began)
-    peer.close()
-    assert longest < 0.01
+    assert len(threads) == 1
+    assert threading.current_thread() not in threads

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import time
 
 import pytest
 
@@ -138,11 +137,9 @@ async def test_during_the_backoff_the_last_error_is_raised_at_once(server):
     for _ in BACKOFF_MS:
         peer.on_failure(PeerError(PeerFault.DENIED, "no password"))
     peer._next_attempt_s = asyncio.get_running_loop().time() + 10
-    began = time.thread_time()
     with pytest.raises(PeerError, match="no password") as caught:
-        await peer.connect()
+        peer.connect().send(None)  # this would return if the call waited for anything
     assert caught.value.fault is PeerFault.DENIED
-    assert time.thread_time() - began < 0.01
     assert server.accepted == 0
 
 
