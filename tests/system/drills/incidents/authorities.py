@@ -22,8 +22,10 @@ def roles(*authorities):
     """Wait until exactly one of the authorities signs; return it, and then those that wait."""
 
     def find():
-        signing = [one for one in authorities if "key-shared" in conditions(one)]
-        waiting = [one for one in authorities if "standby" in conditions(one)]
+        # Each is asked once. If it gave way between two requests, it would get both roles.
+        answers = [(one, conditions(one)) for one in authorities]
+        signing = [one for one, shown in answers if "key-shared" in shown]
+        waiting = [one for one, shown in answers if "standby" in shown and one not in signing]
         return len(signing) == 1 and len(waiting) == len(authorities) - 1 and signing + waiting
 
     return until("one authority signs and the others wait", find)
