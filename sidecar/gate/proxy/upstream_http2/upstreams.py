@@ -11,7 +11,7 @@ from typing import Final
 
 from sidecar.core.instant import Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.gate.proxy.context import ProxyContext
+from sidecar.gate.proxy.context import CONNECT_ATTEMPTS_MAX, ProxyContext
 from sidecar.gate.proxy.sides import ServiceSide
 from sidecar.gate.proxy.upstream_http2.connection import Http2Connection
 from sidecar.gate.proxy.upstream_http2.stream import ServiceStream
@@ -82,13 +82,17 @@ class Http2Upstreams:
         address, is_exempt = key
         waiters, pool = self._waiters[key], self._context.pool
         while waiters:
-            connection = Http2Connection(self._context, address, is_exempt=is_exempt)
-            self._opening[key] = connection
-            problem = await self._open(connection)
-            self.connections.append(self._opening.pop(key))
+            for _ in range(CONNECT_ATTEMPTS_MAX):
+                connection = Http2Connection(self._context, address, is_exempt=is_exempt)
+                self._opening[key] = connection
+                problem = await self._open(connection)
+                self.connections.append(self._opening.pop(key))
+                if problem:
+                    connection.abort()
+                if problem != NO_STREAM:  # a service that reloads may send GOAWAY at once
+                    break
             pool.note_attempt(address, problem)
             if problem:
-                connection.abort()
                 # The exchanges that fail here may let new ones begin, which get their own attempt.
                 for _ in range(len(waiters)):
                     waiters.popleft()(None)

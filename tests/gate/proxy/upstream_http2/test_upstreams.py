@@ -6,7 +6,9 @@ from h2.settings import SettingCodes
 
 from sidecar.core import canonical
 from sidecar.core.rules import routes
+from sidecar.gate.proxy.http2 import frames
 from tests.gate.proxy.http2.peers import over, received, running_http2
+from tests.gate.proxy.http2.raw_frames import frame
 from tests.gate.proxy.upstream_http2.test_connection import fill_the_socket
 from tests.gate.proxy.world import request
 
@@ -32,6 +34,25 @@ async def test_a_later_request_does_not_take_the_connection_that_another_waits_f
         for served in world.http2.requests:
             served.answer()
         assert [(await over(world, one)).body for one in (first, second)] == [b"ok"] * 2
+
+
+async def test_a_request_gets_another_connection_if_the_new_one_begins_with_goaway():
+    """Services end their connections like this when they reload, or after a maximum age."""
+    async with running_http2() as (world, client):
+        call, peer = await connection_that_awaits_settings(world, client)
+        peer.transport.write(frame(frames.SETTINGS) + frame(frames.GOAWAY, payload=bytes(8)))
+        await world.until(lambda: world.http2.requests or call.is_over)
+        [served] = world.http2.requests
+        served.answer()
+        assert (await over(world, call)).body == b"ok"
+        assert world.server.upstream_connections == 1
+
+
+async def test_a_request_fails_if_two_new_connections_accept_no_stream():
+    async with running_http2() as (world, client):
+        world.http2.settings[SettingCodes.MAX_CONCURRENT_STREAMS] = 0
+        call = await over(world, client.request())
+        assert (call.headers["x-epochgate-reason"], len(world.http2.peers)) == ("EG020", 2)
 
 
 async def test_a_client_with_http_1_1_has_one_connection_to_an_upstream_at_a_time():
