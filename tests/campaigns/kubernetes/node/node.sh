@@ -253,6 +253,9 @@ publish_services() {
 populate() {
   wait_for containerd ctr version
   wait_for "the node" kubectl wait node/node --for=condition=Ready --timeout=10s
+  # The kernel remembers an unanswered attempt to reach a deleted pod for two minutes by default,
+  # and sends the next connection from the same port there, too. The setting is that of the node.
+  wait_for "connection tracking" sysctl net.netfilter.nf_conntrack_tcp_timeout_syn_sent=5
   # On a busy machine, the pods go before the control plane.
   echo 16384 > /sys/fs/cgroup/cpu/kubepods/cpu.shares
   storage | kubectl apply --filename - > /dev/null
