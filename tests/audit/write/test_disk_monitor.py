@@ -330,7 +330,9 @@ async def test_a_log_that_has_filled_its_disk_can_still_be_pruned(tmp_path):
             assert rig.pruned, "the gate stays closed until the prune is done"
             await rig.settle()
             assert [gap["denied"] for gap in rig.records("gap")] == [{"EG702": 1}]
-            assert (rig.folder / disk_usage.RESERVE).stat().st_blocks
+            # It fits again once the sequencer has returned the unused space of the full segment.
+            reserve = rig.folder / disk_usage.RESERVE
+            await rig.until(lambda: reserve.exists() and reserve.stat().st_blocks)
 
 
 async def test_a_disk_that_is_smaller_than_the_budget_is_pruned_in_time(tmp_path):
