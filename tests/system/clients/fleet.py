@@ -15,8 +15,8 @@ from sidecar.deployment.local_fleet.processes import HOST, ending
 from tests.support.paths import ROOT
 from tests.system.integration.forks import forked_fleets
 
-# The lease survives a busy machine, and the sidecar reads a halt soon.
-TIMING = Timing(ttl=30_000, skew=1000, interval=200, publish=100, poll=50, timeout=3000)
+# The lease survives a busy machine. A hint brings each halt, so the gates need not poll often.
+TIMING = Timing(ttl=30_000, skew=1000, interval=500, publish=100, poll=250, timeout=3000)
 REQUEST_S = 30
 
 
