@@ -35,6 +35,8 @@ WHOLE_PAGES = {
     "docs/kubernetes/install.md": "kubernetes/end_to_end/fleet.py",
     "docs/operate/keys.md": "walkthroughs/test_key_rotation.py",
     "docs/operate/signing.md": "walkthroughs/test_signing.py",
+    "docs/policy/rollouts.md": "walkthroughs/test_policy_pages.py",
+    "docs/policy/write.md": "walkthroughs/test_policy_pages.py",
 }
 # A page, a pattern for the start of some of its commands, and the test that runs these.
 SINGLE_COMMANDS = (

@@ -40,6 +40,8 @@ class Terminal:
             "HOME": str(self.scratch),
             "PYTHONPATH": str(ROOT),
             "SHELL": "/bin/bash",
+            # No command needs a public CA, and each import of aiohttp would read them all twice.
+            "SSL_CERT_FILE": os.devnull,
         }
         trial = ["env", *ISOLATED, "ip", "link", "set", "lo", "up"]
         if isolated and subprocess.run(trial, env=env, capture_output=True, check=False).returncode:
@@ -73,10 +75,12 @@ class Terminal:
 
     def until(self, command, pattern):
         """Repeat a command until its output matches, and return this output."""
-        deadline = time.monotonic() + COMMAND_S / 2
+        began = time.monotonic()
         while not re.search(pattern, output := self.attempt(command)[1]):
-            assert time.monotonic() < deadline, f"no {pattern!r}: {command}\n{output}"
-            time.sleep(0.05)
+            waited_s = time.monotonic() - began
+            assert waited_s < self.limit_s / 2, f"no {pattern!r}: {command}\n{output}"
+            # Each attempt starts a process, which takes CPU time from what it waits for.
+            time.sleep(min(0.05 + waited_s / 5, 1))
         return output
 
     def start(self, command, pattern):

@@ -35,12 +35,13 @@ KEEP_RUNNING = {
     r"epochgate up\b": "The gate is open",
     r"epochgate bench": "warming up",  # test_bench.py lets a shorter run finish
     r"epochgate run ": "status_listening",
-    r"epochgate demo --(keep|stay)": "Ctrl-C",
     r"epochgate status .*--watch": "VALUE",
     r"epochgate audit tail": "permit|deny|lifecycle",
 }
 # These take long and do not depend on the folder, so one run stands for all pages.
-SLOW = re.compile(r"epochgate (demo|conformance( --transport \S+)?)\s*(#.*)?")
+SLOW = re.compile(
+    r"epochgate (demo( --(keep|stay|dir \S+))*|conformance( --transport \S+)?)\s*(#.*)?"
+)
 CHANGES_FLEET = re.compile(
     r"epochgate (halt |clear|run|up|trust|intercept|epoch (iss|ren|roll))|RECEIPT|printf %s |kill "
 )
@@ -147,15 +148,19 @@ def test_the_examples_work(source, request):
     assert not failed, "\n".join(failed)
 
 
-@pytest.mark.parametrize("folder", [*manual.TASK_FOLDERS, "others"])
-def test_commands_within_sentences_work_or_only_lack_their_arguments(own, folder):
-    mentions = {
+def mentioned_in(pages):
+    return {
         mention
-        for page in PAGES
-        if folder == (page.parent.name if page in manual.TASK_PAGES else "others")
+        for page in pages
         for mention in re.findall(r"`(epochgate [^`\n]+)`", page.read_text())
         if mention != "epochgate up"  # this needs an earlier start, as in its help
     }
+
+
+@pytest.mark.parametrize("pages", ["tasks", "others"])
+def test_commands_within_sentences_work_or_only_lack_their_arguments(own, pages):
+    in_tasks = mentioned_in(manual.TASK_PAGES)
+    mentions = in_tasks if pages == "tasks" else mentioned_in(PAGES) - in_tasks
     failed = []
     for command in sorted(mentions):
         own.remove_new_files()

@@ -11,10 +11,15 @@ COMMANDS = {
     for command in commands
     if SLOW.fullmatch(command)
 }
+# tests/campaigns/conformance/test_checks.py runs each of its checks. Here, the whole command runs
+# with another transport.
+COMMANDS.remove("epochgate conformance")
 
 
 @pytest.mark.parametrize("command", sorted(COMMANDS))
 def test_the_example_works(command, terminal):
     terminal.limit_s = 900
-    status, output = terminal.attempt(command)
-    assert status == 0, output
+    if "--keep" in command or "--stay" in command:
+        terminal.end(terminal.start(command, "Ctrl-C")[0])
+    else:
+        terminal.run(command)

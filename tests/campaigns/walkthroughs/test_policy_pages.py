@@ -16,8 +16,7 @@ import pytest
 from tests.campaigns.walkthroughs.example_fleet import ExampleFleet
 from tests.campaigns.walkthroughs.terminal import Terminal
 from tests.support import manual
-
-pytestmark = pytest.mark.campaign
+from tests.support.paths import ROOT
 
 SHOWN = re.compile(r"^\$ (?:.*\\\n)*.*\n((?:(?!\$ |```).*\n)*)", re.MULTILINE)
 
@@ -68,7 +67,7 @@ def fleet(tmp_path: Path) -> Iterator[ExampleFleet]:
 
 def follow(fleet: ExampleFleet, name: str) -> int:
     """Run a page, and return the number of commands whose output was compared."""
-    found = steps(manual.DOCS / name)
+    found = steps(ROOT / name)
     for step in found:
         status, output = fleet.terminal.attempt(fleet.prepare(step.command))
         step.check(output, status)
@@ -76,7 +75,7 @@ def follow(fleet: ExampleFleet, name: str) -> int:
 
 
 def test_each_example_of_a_policy_has_the_effect_that_the_page_shows(fleet: ExampleFleet) -> None:
-    assert follow(fleet, "policy/write.md") >= 10
+    assert follow(fleet, "docs/policy/write.md") >= 10
     denial = fleet.terminal.run("epochgate audit query --decision deny --model big -o json")
     decision_id = re.findall(r'"decision_id": ?"(.*?)"', denial)[0]
     explained = fleet.terminal.run(f"epochgate explain {decision_id}")
@@ -86,7 +85,7 @@ def test_each_example_of_a_policy_has_the_effect_that_the_page_shows(fleet: Exam
 def test_a_rollout_and_its_rollback_have_the_effect_that_the_page_shows(
     fleet: ExampleFleet,
 ) -> None:
-    assert follow(fleet, "policy/rollouts.md") >= 5
+    assert follow(fleet, "docs/policy/rollouts.md") >= 5
 
 
 @pytest.mark.redis
