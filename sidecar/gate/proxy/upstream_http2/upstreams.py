@@ -11,7 +11,7 @@ from typing import Final
 
 from sidecar.core.instant import Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
-from sidecar.gate.proxy.context import CONNECT_ATTEMPTS_MAX, ProxyContext
+from sidecar.gate.proxy.context import ProxyContext
 from sidecar.gate.proxy.sides import ServiceSide
 from sidecar.gate.proxy.upstream_http2.connection import Http2Connection
 from sidecar.gate.proxy.upstream_http2.stream import ServiceStream
@@ -79,18 +79,12 @@ class Http2Upstreams:
         self._attempts, self._waiters, self._opening, self.connections = {}, {}, {}, []
 
     async def _serve_waiters(self, key: _Key) -> None:
-        address, is_exempt = key
+        address = key[0]
         waiters, pool = self._waiters[key], self._context.pool
         while waiters:
-            for _ in range(CONNECT_ATTEMPTS_MAX):
-                connection = Http2Connection(self._context, address, is_exempt=is_exempt)
-                self._opening[key] = connection
-                problem = await self._open(connection)
-                self.connections.append(self._opening.pop(key))
-                if problem:
-                    connection.abort()
-                if problem != NO_STREAM:  # a service that reloads may send GOAWAY at once
-                    break
+            connection, problem = await self._attempt(key)
+            if problem == NO_STREAM:  # a service that reloads may send GOAWAY with its settings
+                connection, problem = await self._attempt(key)
             pool.note_attempt(address, problem)
             if problem:
                 # The exchanges that fail here may let new ones begin, which get their own attempt.
@@ -100,6 +94,17 @@ class Http2Upstreams:
                 waiters.popleft()(ServiceStream(connection))
         self._waiters.pop(key, None)
         self._attempts.pop(key, None)
+
+    async def _attempt(self, key: _Key) -> tuple[Http2Connection, str]:
+        """Return a new connection, and the reason if it has failed."""
+        address, is_exempt = key
+        connection = Http2Connection(self._context, address, is_exempt=is_exempt)
+        self._opening[key] = connection
+        problem = await self._open(connection)
+        self.connections.append(self._opening.pop(key))
+        if problem:
+            connection.abort()
+        return connection, problem
 
     async def _open(self, connection: Http2Connection) -> str:
         """Connect, and wait for the upstream's settings. Return why that failed, or ""."""
