@@ -9,7 +9,7 @@ import ast
 import functools
 import re
 import tomllib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -19,8 +19,9 @@ ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "sidecar"
 TESTS = ROOT / "tests"
 
-FILE_LINES_MAX = 650
-FUNCTION_LINES_MAX = 60
+# Statements are counted, because the formatter decides how many lines each of them takes.
+FILE_STATEMENTS_MAX = 500
+FUNCTION_STATEMENTS_MAX = 42
 
 # What is not said -> what is said. Read as whole words inside a name: `is_allowed`, `AllowList`.
 BANNED_WORDS = {
@@ -123,7 +124,7 @@ class Source:
         return parse(self.text)
 
 
-@functools.lru_cache(maxsize=1)  # several rules read one file in turn
+@functools.lru_cache(maxsize=1)  # a rule may ask for the nodes of a file several times
 def parse(text: str) -> list[ast.AST]:
     return list(ast.walk(ast.parse(text)))
 
@@ -137,15 +138,17 @@ def read(*folders: str) -> list[Source]:
     return [Source(path.relative_to(ROOT), path.read_text("utf-8")) for path in paths]
 
 
+def count_statements(nodes: Iterable[ast.AST]) -> int:
+    return sum(isinstance(node, ast.stmt) for node in nodes)
+
+
 def too_long(source: Source) -> Iterator[str]:
-    lines = len(source.text.splitlines())
-    if lines > FILE_LINES_MAX:
-        yield f"{source.path}: {lines} lines (at most {FILE_LINES_MAX})"
+    if (size := count_statements(source.nodes)) > FILE_STATEMENTS_MAX:
+        yield f"{source.path}: {size} statements (at most {FILE_STATEMENTS_MAX})"
     for node in source.nodes:
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            size = (node.end_lineno or node.lineno) - node.lineno + 1
-            if size > FUNCTION_LINES_MAX:
-                yield f"{source.path}:{node.lineno}: {node.name} has {size} lines"
+        is_function = isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
+        if is_function and (size := count_statements(ast.walk(node))) > FUNCTION_STATEMENTS_MAX:
+            yield f"{source.path}:{node.lineno}: {node.name} has {size} statements"
 
 
 def defined_names(source: Source) -> Iterator[tuple[str, int]]:
@@ -226,8 +229,8 @@ MIRRORED = [source.path for source in SOURCES if not source.path.name.startswith
 @pytest.mark.parametrize(
     ("rule", "text"),
     [
-        (too_long, "x = 1\n" * (FILE_LINES_MAX + 1)),
-        (too_long, "async def f():\n" + "    x = 1\n" * FUNCTION_LINES_MAX),
+        (too_long, "x = 1\n" * (FILE_STATEMENTS_MAX + 1)),
+        (too_long, "async def f():\n" + "    x = 1\n" * FUNCTION_STATEMENTS_MAX),
         (banned_names, "def is_allowed(): ..."),
         (banned_names, "class HTTPBackendPool: ..."),
         (banned_names, "def f(block_ms): ..."),
@@ -255,9 +258,12 @@ def test_there_is_a_tree_to_judge() -> None:
     assert Path("sidecar/__init__.py") in {source.path for source in SOURCES}
 
 
-@pytest.mark.parametrize("source", SOURCES, ids=lambda source: str(source.path))
-def test_a_file_is_short_and_speaks_the_vocabulary(source: Source) -> None:
-    assert [*too_long(source), *banned_names(source)] == []
+def test_files_and_functions_are_short() -> None:
+    assert [fault for source in SOURCES for fault in too_long(source)] == []
+
+
+def test_names_use_the_vocabulary() -> None:
+    assert [fault for source in SOURCES for fault in banned_names(source)] == []
 
 
 def test_only_the_gate_builds_a_permit() -> None:
@@ -306,14 +312,14 @@ def imported_modules(source: Source) -> Iterator[str]:
                 pass
 
 
-@pytest.fixture(scope="module")
-def tested() -> set[str]:
-    return {module for source in read("tests") for module in imported_modules(source)}
-
-
-@pytest.mark.parametrize("path", MIRRORED, ids=str)
-def test_a_source_file_is_tested(path: Path, tested: set[str]) -> None:
+def test_each_source_file_is_tested() -> None:
     """By the test file of its name, or by one that imports it."""
-    module = ".".join(path.with_suffix("").parts)
-    if TESTED_ELSEWHERE.keys().isdisjoint((str(path), str(path.parent))) and module not in tested:
-        assert (ROOT / mirror(path)).is_file(), f"write {mirror(path)}"
+    imported = {module for source in read("tests") for module in imported_modules(source)}
+    missing = [
+        f"write {mirror(path)}"
+        for path in MIRRORED
+        if TESTED_ELSEWHERE.keys().isdisjoint((str(path), str(path.parent)))
+        and ".".join(path.with_suffix("").parts) not in imported
+        and not (ROOT / mirror(path)).is_file()
+    ]
+    assert missing == []
