@@ -175,9 +175,12 @@ def make_table(
     from rich.text import Text  # noqa: PLC0415
 
     made = Table(
-        box=None, pad_edge=False, header_style="bold", caption_justify="left",
+        box=None,
+        pad_edge=False,
+        header_style="bold",
+        caption_justify="left",
         caption=Text(_cell(caption)) if caption else None,
-    )  # fmt: skip
+    )
     for header in headers:
         made.add_column(Text(_cell(header.upper())), overflow="fold")
     for row in rows:

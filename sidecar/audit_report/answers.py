@@ -60,12 +60,16 @@ def of_report(report: Report) -> tuple[Answer, ...]:
     )
     return tuple(
         Answer(
-            key=key, question=question, answer=found.answer, level=found.level, section=section,
+            key=key,
+            question=question,
+            answer=found.answer,
+            level=found.level,
+            section=section,
             text=" ".join(filter(None, (OPENINGS[found.answer], *found.sentences))),
         )
         for key, question, find, section in questions
         if (found := find(report))
-    )  # fmt: skip
+    )
 
 
 def _cannot_tell(reasons: Iterable[str], *more: str, level: FindingLevel | None = None) -> _Found:

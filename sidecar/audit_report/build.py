@@ -76,9 +76,12 @@ def _whole_report(
 ) -> Report:
     sections = _Sections(request.period, governance)
     checker = logs.Collector(
-        stored.log_folders_in(folder), request.period, governance, base=folder,
+        stored.log_folders_in(folder),
+        request.period,
+        governance,
+        base=folder,
         remembered=stored.read_remembered(folder),
-    )  # fmt: skip
+    )
     verified = _read_logs(checker, sections, progress)
     progress("writing the report")
     of_logs, of_epochs = checker.section(), sections.governed.section()
@@ -105,15 +108,19 @@ def _whole_report(
         {one.sha256: one.body.predicate for one in governance.history.epochs if one.body},
     )
     report = Report(
-        summary=summary.heading(request, governance, of_logs), logs=of_logs, governed=of_epochs,
-        decisions=of_decisions, stops=of_stops, changes=sections.changes.section(approved),
+        summary=summary.heading(request, governance, of_logs),
+        logs=of_logs,
+        governed=of_epochs,
+        decisions=of_decisions,
+        stops=of_stops,
+        changes=sections.changes.section(approved),
         not_proved=(
             *not_proved.of_logs(of_logs, verified),
             *not_proved.of_sections(governance, of_epochs, of_stops.limits),
             *not_proved.ALWAYS,
         ),
         requirements=requirements,
-    )  # fmt: skip
+    )
     return summary.concluded(report, governance)
 
 

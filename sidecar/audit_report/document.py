@@ -22,14 +22,38 @@ FORMAT = "epochgate-audit-report/1"
 
 FindingLevel = Literal["fault", "warning", "note"]
 FindingKind = Literal[
-    "missing-log", "damaged-log", "evidence", "observe-mode", "let-through", "replay", "halt",
-    "policy-change", "late", "conflict", "gap", "containment", "settings-change", "trust-change",
-    "prune", "requirement", "unapproved-model", "model-change",
-]  # fmt: skip
+    "missing-log",
+    "damaged-log",
+    "evidence",
+    "observe-mode",
+    "let-through",
+    "replay",
+    "halt",
+    "policy-change",
+    "late",
+    "conflict",
+    "gap",
+    "containment",
+    "settings-change",
+    "trust-change",
+    "prune",
+    "requirement",
+    "unapproved-model",
+    "model-change",
+]
 Question = Literal[
-    "all-logs", "records-changed", "control-off", "wrongly-served", "what-answered", "approved",
-    "stopped", "person", "requirements", "personal-data", "checkable-later",
-]  # fmt: skip
+    "all-logs",
+    "records-changed",
+    "control-off",
+    "wrongly-served",
+    "what-answered",
+    "approved",
+    "stopped",
+    "person",
+    "requirements",
+    "personal-data",
+    "checkable-later",
+]
 AnswerWord = Literal["yes", "no", "cannot-tell"]
 
 

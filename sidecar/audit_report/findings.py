@@ -36,14 +36,33 @@ REASON_MAX = 120  # characters of a reason that somebody typed; section 4 has al
 _LEVELS: tuple[FindingLevel, ...] = ("fault", "warning", "note")
 # Within a level: false evidence, missing evidence, wrong requests, weaker controls, and the rest.
 _GRAVEST_FIRST: tuple[FindingKind, ...] = (
-    "damaged-log", "conflict", "replay", "missing-log", "unapproved-model", "observe-mode",
-    "let-through", "late", "model-change", "policy-change", "settings-change", "evidence", "prune",
-    "halt", "containment", "gap", "trust-change", "requirement",
-)  # fmt: skip
+    "damaged-log",
+    "conflict",
+    "replay",
+    "missing-log",
+    "unapproved-model",
+    "observe-mode",
+    "let-through",
+    "late",
+    "model-change",
+    "policy-change",
+    "settings-change",
+    "evidence",
+    "prune",
+    "halt",
+    "containment",
+    "gap",
+    "trust-change",
+    "requirement",
+)
 _LOG_KINDS: dict[str, FindingKind] = {
-    "missing": "missing-log", "ends early": "missing-log", "pruned": "prune",
-    "damaged": "damaged-log", "contradicted": "damaged-log", "two histories": "damaged-log",
-}  # fmt: skip
+    "missing": "missing-log",
+    "ends early": "missing-log",
+    "pruned": "prune",
+    "damaged": "damaged-log",
+    "contradicted": "damaged-log",
+    "two histories": "damaged-log",
+}
 _LOG_LEADS: dict[Meaning, str] = {
     "changed": "A log is not as its gate wrote it",
     "cut": "A log lacks its last records",
@@ -116,11 +135,12 @@ def _rule_changes(report: Report) -> Iterator[Finding]:
         held = "This still held when the period began." if one.is_earlier else ""
         # Rules that were widened long ago are the rules of the period, and no news in each report.
         yield Finding(
-            kind="settings-change" if is_settings else "policy-change", at_ms=one.at_ms,
+            kind="settings-change" if is_settings else "policy-change",
+            at_ms=one.at_ms,
             level="note" if one.is_earlier and not is_settings else "warning",
             section=5 if is_settings else 2,
             text=" ".join(filter(None, (one.text, one.signed, held))),
-        )  # fmt: skip
+        )
     changes = {new.sha256: _changed(old, new) for old, new in pairwise(epochs)}
     if epochs and epochs[0].seq > 1 and epochs[0].policy is not None:
         changes[epochs[0].sha256] = ["replaces an epoch from before the period"]

@@ -46,24 +46,42 @@ ALWAYS = (
 
 # Topic, what to count in the result of a verification, and the text for the sum.
 _UNCHECKED: tuple[tuple[str, Callable[[VerificationReport], int], str], ...] = (
-    ("Damaged logs", lambda one: 0 if one.fault is None else one.records + one.unverified_records,
-     "No signature confirms {} in logs that are damaged, also before the fault. Their requests "
-     "are counted, and shown as not verified."),
-    ("Logs without a signature", lambda one: 0 if one.fault or one.checkpoint else one.records,
-     "No checkpoint was verified for {}. Anybody could have written them."),
-    ("The unsigned tail", lambda one: one.tail_records,
-     "The newest checkpoints do not cover the last {}. They could have been changed or removed "
-     "without notice."),
-    ("Incomplete records", lambda one: 1 if one.torn_bytes else 0,
-     "The logs end with the beginning of {} that could not be read. The sidecar was still "
-     "writing, or it was killed."),
-    ("Requests without an outcome", lambda one: one.running + one.interrupted,
-     "No outcome follows {} of a permit, in the whole logs. The request was still running, or its "
-     "process ended first."),
-    ("Denials without a record", lambda one: one.counted_denials,
-     "Because denials had used their share of a log, or a log had no space, {} of a denial could "
-     "not be written, in the whole logs. The sidecars only counted them."),
-)  # fmt: skip
+    (
+        "Damaged logs",
+        lambda one: 0 if one.fault is None else one.records + one.unverified_records,
+        "No signature confirms {} in logs that are damaged, also before the fault. Their requests "
+        "are counted, and shown as not verified.",
+    ),
+    (
+        "Logs without a signature",
+        lambda one: 0 if one.fault or one.checkpoint else one.records,
+        "No checkpoint was verified for {}. Anybody could have written them.",
+    ),
+    (
+        "The unsigned tail",
+        lambda one: one.tail_records,
+        "The newest checkpoints do not cover the last {}. They could have been changed or removed "
+        "without notice.",
+    ),
+    (
+        "Incomplete records",
+        lambda one: 1 if one.torn_bytes else 0,
+        "The logs end with the beginning of {} that could not be read. The sidecar was still "
+        "writing, or it was killed.",
+    ),
+    (
+        "Requests without an outcome",
+        lambda one: one.running + one.interrupted,
+        "No outcome follows {} of a permit, in the whole logs. The request was still running, or "
+        "its process ended first.",
+    ),
+    (
+        "Denials without a record",
+        lambda one: one.counted_denials,
+        "Because denials had used their share of a log, or a log had no space, {} of a denial "
+        "could not be written, in the whole logs. The sidecars only counted them.",
+    ),
+)
 
 
 def of_logs(logs: Logs, verified: Verified) -> Iterator[Limit]:
@@ -76,18 +94,29 @@ def of_logs(logs: Logs, verified: Verified) -> Iterator[Limit]:
     given = [log for log in logs.logs if log.is_counted and log.folders]
     applies: Callable[[Log], object]
     for topic, applies, text in (
-        ("Pruned records", lambda log: log.pruned,
-         "Old records were deleted, and only their root is known."),
-        ("The keys of the logs", lambda log: log.key_source == "folder of the log",
-         "The key of a log was taken from its own folder, so both could have been replaced."),
-        ("The end of the logs",
-         lambda log: not any(one.result == "matches" for one in log.compared),
-         "No checkpoint from outside the log was compared with it, so an older copy of the log "
-         "would look the same."),
-        ("Witnesses", lambda log: not log.witnesses,
-         "No witness of the trust document has cosigned a checkpoint, so the sidecar could have "
-         "shown other records to somebody else."),
-    ):  # fmt: skip
+        (
+            "Pruned records",
+            lambda log: log.pruned,
+            "Old records were deleted, and only their root is known.",
+        ),
+        (
+            "The keys of the logs",
+            lambda log: log.key_source == "folder of the log",
+            "The key of a log was taken from its own folder, so both could have been replaced.",
+        ),
+        (
+            "The end of the logs",
+            lambda log: not any(one.result == "matches" for one in log.compared),
+            "No checkpoint from outside the log was compared with it, so an older copy of the log "
+            "would look the same.",
+        ),
+        (
+            "Witnesses",
+            lambda log: not log.witnesses,
+            "No witness of the trust document has cosigned a checkpoint, so the sidecar could have "
+            "shown other records to somebody else.",
+        ),
+    ):
         if names := [log.name for log in given if applies(log)]:
             yield _limit(topic, text, names)
     yield Limit(

@@ -23,10 +23,15 @@ _VERDICTS: dict[Verdict, str] = {
 def heading(request: Request, governance: Governance, logs: Logs) -> Summary:
     """Return a summary with the verdict on the logs, but without sentences and findings."""
     return Summary(
-        period=request.period, domain=None if governance.trust is None else governance.trust.domain,
-        version=request.version, made_by=request.made_by, made_at_ms=request.made_at_ms,
-        verdict=logs.verdict, sentences=(), findings=(),
-    )  # fmt: skip
+        period=request.period,
+        domain=None if governance.trust is None else governance.trust.domain,
+        version=request.version,
+        made_by=request.made_by,
+        made_at_ms=request.made_at_ms,
+        verdict=logs.verdict,
+        sentences=(),
+        findings=(),
+    )
 
 
 def concluded(report: Report, governance: Governance) -> Report:

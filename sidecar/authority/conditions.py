@@ -18,17 +18,33 @@ PERIOD_S = 1.0
 ERROR_REPEAT_MS = 10_000
 WARNING_REPEAT_MS = 60_000
 
-_NEWS = frozenset({
-    Condition.EPOCH_ADOPTED, Condition.TRUST_ADOPTED, Condition.KEY_ADOPTED,
-    Condition.HALTS_CHANGED,
-})  # fmt: skip
+_NEWS = frozenset(
+    {
+        Condition.EPOCH_ADOPTED,
+        Condition.TRUST_ADOPTED,
+        Condition.KEY_ADOPTED,
+        Condition.HALTS_CHANGED,
+    }
+)
 # The authority signs no beats, or sidecars may be unable to use them.
-_ERRORS = frozenset({
-    Condition.EPOCH_CONFLICT, Condition.TRUST_CONFLICT, Condition.TOO_FEW_PEERS,
-    Condition.STREAM_FULL, Condition.STORE_FAILED, Condition.SIGN_FAILED, Condition.KEY_RETIRED,
-    Condition.KEY_EXPIRED, Condition.GOVERNANCE_UNWRITTEN, Condition.GOVERNANCE_LOST,
-    Condition.STANDBY, Condition.STREAM_FORKED, Condition.UNCOMMITTED, Condition.CLOCK_OFF,
-})  # fmt: skip
+_ERRORS = frozenset(
+    {
+        Condition.EPOCH_CONFLICT,
+        Condition.TRUST_CONFLICT,
+        Condition.TOO_FEW_PEERS,
+        Condition.STREAM_FULL,
+        Condition.STORE_FAILED,
+        Condition.SIGN_FAILED,
+        Condition.KEY_RETIRED,
+        Condition.KEY_EXPIRED,
+        Condition.GOVERNANCE_UNWRITTEN,
+        Condition.GOVERNANCE_LOST,
+        Condition.STANDBY,
+        Condition.STREAM_FORKED,
+        Condition.UNCOMMITTED,
+        Condition.CLOCK_OFF,
+    }
+)
 # A new fleet has no epoch yet, and a single slow beat does no harm.
 _ERRORS_IF_LASTING = frozenset({Condition.NO_EPOCH, Condition.OVERDUE})
 

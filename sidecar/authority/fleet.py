@@ -72,9 +72,15 @@ class FleetReader:
     """
 
     def __init__(
-        self, peers: Sequence[PeerLike], domain: str, services: Collection[str] = (),
-        issuers: Iterable[str] = (), *, fleet: Fleet | None = None, time_ms: int = READ_MS,
-    ) -> None:  # fmt: skip
+        self,
+        peers: Sequence[PeerLike],
+        domain: str,
+        services: Collection[str] = (),
+        issuers: Iterable[str] = (),
+        *,
+        fleet: Fleet | None = None,
+        time_ms: int = READ_MS,
+    ) -> None:
         self.fleet = fleet or Fleet(domain, KEEP_MIN_MS, VERIFIED_MAX * len(peers))
         self.failures: dict[str, str] = {}
         self.written_at: dict[KeyId, BootNs] = {}

@@ -42,9 +42,13 @@ class Repair:
 
 
 async def repair_peers(
-    peers: Sequence[PeerLike], pinned: Trust, now: WallMs, *, clears: Sequence[Order] = (),
+    peers: Sequence[PeerLike],
+    pinned: Trust,
+    now: WallMs,
+    *,
+    clears: Sequence[Order] = (),
     count_min: int = RECENT_EPOCHS,
-) -> Repair:  # fmt: skip
+) -> Repair:
     """Write the missing trust documents, epochs, blobs, halts and clears to each peer.
 
     Args:
@@ -71,9 +75,13 @@ async def repair_peers(
 
 
 async def plan_repair(
-    peers: Sequence[PeerLike], trust: Trust, now: WallMs, *, clears: Sequence[Order] = (),
+    peers: Sequence[PeerLike],
+    trust: Trust,
+    now: WallMs,
+    *,
+    clears: Sequence[Order] = (),
     count_min: int = RECENT_EPOCHS,
-) -> tuple[HoldingsReader, dict[str, MissingLinks]]:  # fmt: skip
+) -> tuple[HoldingsReader, dict[str, MissingLinks]]:
     """Return what the peers hold, and what each of them lacks. Nothing is written."""
     reader = HoldingsReader(peers, trust, now)
     await reader.read_trusts()

@@ -86,9 +86,16 @@ async def run_authority(path: Path) -> None:
     ]
     condition_log = conditions.ConditionLog(partial(_log_condition, log), clock.now)
     driver = IssuerDriver(
-        config, trust, keys[Role.BEAT], peers, clock.now, condition_log.on_event, spares=spares,
-        governance_log=governance_log, on_peer_status=authority_metrics.peer_lines(log),
-    )  # fmt: skip
+        config,
+        trust,
+        keys[Role.BEAT],
+        peers,
+        clock.now,
+        condition_log.on_event,
+        spares=spares,
+        governance_log=governance_log,
+        on_peer_status=authority_metrics.peer_lines(log),
+    )
     if driver.trust.version > trust.version:
         log.info(logs.TRUST, version=driver.trust.version, file_version=trust.version)
     await _check_roles(config, keys, driver.trust)
@@ -104,9 +111,15 @@ async def run_authority(path: Path) -> None:
         routes += governance_tiles.routes(governance_log.tiles)
         files += [KeyFile(Role.LOG, paths[Role.LOG], keys[Role.LOG], governance_log.use_key)]
     await _serve(
-        config, driver, governance_log, condition_log,
-        files=files, routes=routes, more_jobs=jobs, log=log,
-    )  # fmt: skip
+        config,
+        driver,
+        governance_log,
+        condition_log,
+        files=files,
+        routes=routes,
+        more_jobs=jobs,
+        log=log,
+    )
     log.info(logs.STOPPED)
 
 

@@ -15,9 +15,15 @@ SAME_EVERYWHERE = (
     ("--beat-expires", "--beat-not-after"),
 )
 _PUBLIC_KEY_COMMANDS = (
-    "audit compare", "audit export", "audit prove", "audit tlog-policy", "audit verify",
-    "policy replay", "proof get", "proof verify",
-)  # fmt: skip
+    "audit compare",
+    "audit export",
+    "audit prove",
+    "audit tlog-policy",
+    "audit verify",
+    "policy replay",
+    "proof get",
+    "proof verify",
+)
 # Command -> a name that means something else in other commands -> the name that help shows first.
 CLEARER: Mapping[str, Mapping[str, str]] = {
     "init": {"--for": "--platform"},

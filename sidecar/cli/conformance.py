@@ -139,10 +139,15 @@ def print_items(available: dict[str, list[str]], output: str) -> None:
         return
     headers = ("item", "requirement", "mechanism", "reasons", "checks")
     rows = [
-        (item.id, item.words, item.mechanism, item.codes or None,
-         ", ".join(available.get(item.id, ())) or GAP)
+        (
+            item.id,
+            item.words,
+            item.mechanism,
+            item.codes or None,
+            ", ".join(available.get(item.id, ())) or GAP,
+        )
         for item in ITEMS
-    ]  # fmt: skip
+    ]
     terminal.table(headers, rows)
 
 

@@ -18,13 +18,17 @@ _FOLDERS = ("policies", "deploy", "docs", _FENCE, *_BENCHMARKS)
 # File -> the folders that it refers to, which are written with it.
 _NEEDS = {
     "deploy/compose/compose.yaml": (
-        "deploy/redis", "deploy/examples", "deploy/prometheus", "deploy/grafana", "docs/runbooks",
+        "deploy/redis",
+        "deploy/examples",
+        "deploy/prometheus",
+        "deploy/grafana",
+        "docs/runbooks",
     ),
     "deploy/kubernetes/kustomization.yaml": ("deploy/redis",),
     "deploy/kubernetes/fence/kustomization.yaml": (_FENCE,),
     "docs/reference/performance.md": _BENCHMARKS,
     "benchmarks/RESULTS.md": (_PLOTS,),
-}  # fmt: skip
+}
 # In a clone, the same folders can contain keys, passwords and the results of builds.
 _LOCAL = re.compile(r"(/\.|^deploy/compose/files/)(?!\.?gitignore$)|\.(pyc|so|key|pem)$")
 

@@ -37,10 +37,13 @@ def kube_context_option(command: F) -> F:
             running.meta[TYPED_CONTEXT] = name
 
     return click.option(
-        "--kube-context", metavar="NAME", expose_value=False, callback=remember,
+        "--kube-context",
+        metavar="NAME",
+        expose_value=False,
+        callback=remember,
         help="Name of the cluster in the configuration of kubectl.  [default: kubeContext in "
-             "context.yaml, or the current one of kubectl]",
-    )(command)  # fmt: skip
+        "context.yaml, or the current one of kubectl]",
+    )(command)
 
 
 def chosen_context() -> str | None:
@@ -77,9 +80,14 @@ def run(
     name = " ".join([program, *arguments[:1]])
     try:
         done = subprocess.run(  # noqa: S603, without a shell
-            command_line(program, *arguments), input=stdin, capture_output=True, check=False,
-            timeout=timeout_s, encoding="utf-8", errors="replace",
-        )  # fmt: skip
+            command_line(program, *arguments),
+            input=stdin,
+            capture_output=True,
+            check=False,
+            timeout=timeout_s,
+            encoding="utf-8",
+            errors="replace",
+        )
     except subprocess.TimeoutExpired:
         message = f"{name}: no result after {timeout_s:.0f} s; check that the cluster answers"
         raise CliError(message, terminal.UNAVAILABLE) from None
@@ -118,6 +126,10 @@ def apply(objects: Sequence[Mapping[str, Any]], manager: str = _FIELD_MANAGER) -
     """
     listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": list(objects)})
     run(
-        "apply", "--server-side", "--force-conflicts", f"--field-manager={manager}",
-        "--filename=-", stdin=listed,
-    )  # fmt: skip
+        "apply",
+        "--server-side",
+        "--force-conflicts",
+        f"--field-manager={manager}",
+        "--filename=-",
+        stdin=listed,
+    )

@@ -50,10 +50,15 @@ class _NamedPath(click.ParamType[tuple[str, Path]]):
 @click.option(
     "--config", "file", required=True, help="Configuration file of the sidecar.", type=EXISTING_FILE
 )
-@click.option("--model", "models", multiple=True, type=_NamedPath(),
-              help="Also print the digest of this file or folder. If integrity.files already "
-                   "contains NAME, PATH replaces the configured path. Can be "
-                   "repeated.")  # fmt: skip
+@click.option(
+    "--model",
+    "models",
+    multiple=True,
+    type=_NamedPath(),
+    help="Also print the digest of this file or folder. If integrity.files already "
+    "contains NAME, PATH replaces the configured path. Can be "
+    "repeated.",
+)
 @output_option
 def measure(*, file: Path, models: tuple[tuple[str, Path], ...], output: str) -> None:
     """Print the digests of the sidecar's code, its configuration and the files in integrity.files.
@@ -117,10 +122,14 @@ def _show_progress(measurer: Measurer, result: "Future[Measurement]") -> None:
     )
 
     bar = Progress(
-        TextColumn("{task.description}"), BarColumn(), DownloadColumn(binary_units=True),
-        TransferSpeedColumn(), TimeRemainingColumn(),
-        console=terminal.terminal(err=True), transient=True,
-    )  # fmt: skip
+        TextColumn("{task.description}"),
+        BarColumn(),
+        DownloadColumn(binary_units=True),
+        TransferSpeedColumn(),
+        TimeRemainingColumn(),
+        console=terminal.terminal(err=True),
+        transient=True,
+    )
     tasks = {}
     with bar:
         while not result.done():

@@ -74,13 +74,19 @@ def proof() -> None:
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.argument("which")
 @click.option("-O", "out", type=FILE, help="File to write the proof to.  [default: stdout]")
-@click.option("--plain", is_flag=True,
-              help="Write a C2SP .tlog-proof file for use with other programs. The file does not "
-                   "contain the record itself.")  # fmt: skip
-@click.option("--with-policy", is_flag=True,
-              help="Add the policy and the route table of the decision to the proof. The command "
-                   "reads them from the peers or from --governance. The recipient then sees all "
-                   "rules and upstream addresses.")  # fmt: skip
+@click.option(
+    "--plain",
+    is_flag=True,
+    help="Write a C2SP .tlog-proof file for use with other programs. The file does not "
+    "contain the record itself.",
+)
+@click.option(
+    "--with-policy",
+    is_flag=True,
+    help="Add the policy and the route table of the decision to the proof. The command "
+    "reads them from the peers or from --governance. The recipient then sees all "
+    "rules and upstream addresses.",
+)
 @peer_options
 @GOVERNANCE
 @KEYS
@@ -181,9 +187,14 @@ def _find_record(folder: Path, which: str) -> tuple[Path, int]:
 
 @proof.command(epilog="\b\nExample:\n  epochgate proof verify proof.json --key-file LOG_KEY_FILE")
 @click.argument("file", type=EXISTING_FILE)
-@click.option("--key", "keys", multiple=True, metavar="VKEY",
-              help="Public key of the log, in the format NAME+ID+BASE64. The file log.vkey in the "
-                   "folder of the log contains this key. Can be repeated.")  # fmt: skip
+@click.option(
+    "--key",
+    "keys",
+    multiple=True,
+    metavar="VKEY",
+    help="Public key of the log, in the format NAME+ID+BASE64. The file log.vkey in the "
+    "folder of the log contains this key. Can be repeated.",
+)
 @KEY_FILE
 @click.option(
     "--trust",
@@ -241,8 +252,15 @@ def verify(
         unknown = error.reason is Reason.KEY_UNKNOWN
         result, problem = ("unverifiable" if unknown else "failed"), str(error)
     if output == "json":
-        print_json({"result": result, "wrong": problem or None, "checked": checked,
-                    "unchecked": unchecked, **_bundle_json(bundle)})  # fmt: skip
+        print_json(
+            {
+                "result": result,
+                "wrong": problem or None,
+                "checked": checked,
+                "unchecked": unchecked,
+                **_bundle_json(bundle),
+            }
+        )
     else:
         terminal.print_text(
             f"{result}: {format_record(bundle.record)}", *_explain_observed(bundle.record)

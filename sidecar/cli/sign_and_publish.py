@@ -58,24 +58,45 @@ Example:
 
 @click.command(epilog=SIGN_EXAMPLES)
 @click.argument("file", metavar="DRAFT", type=FILE)
-@click.option("--key", "keys", multiple=True, metavar="FILE|exec:COMMAND",
-              help="Private key to sign with: a key file, or `exec:COMMAND` for a command that "
-                   "signs. Can be repeated.")  # fmt: skip
-@click.option("--trust", "trust_file", type=FILE,
-              help="Your own copy of the trust document. An older version is enough if the later "
-                   "ones are in files trust*.json beside it or beside DRAFT.  [default: that of "
-                   "the context, or trust.json]")  # fmt: skip
-@click.option("--merge", "copies", multiple=True, type=FILE,
-              help="Copy of the draft that was signed elsewhere. The command adds the signatures "
-                   "in this copy to DRAFT. Can be repeated.")  # fmt: skip
-@click.option("--dry-run", is_flag=True,
-              help="Show the draft and who has signed it, but do not change it.")  # fmt: skip
+@click.option(
+    "--key",
+    "keys",
+    multiple=True,
+    metavar="FILE|exec:COMMAND",
+    help="Private key to sign with: a key file, or `exec:COMMAND` for a command that "
+    "signs. Can be repeated.",
+)
+@click.option(
+    "--trust",
+    "trust_file",
+    type=FILE,
+    help="Your own copy of the trust document. An older version is enough if the later "
+    "ones are in files trust*.json beside it or beside DRAFT.  [default: that of "
+    "the context, or trust.json]",
+)
+@click.option(
+    "--merge",
+    "copies",
+    multiple=True,
+    type=FILE,
+    help="Copy of the draft that was signed elsewhere. The command adds the signatures "
+    "in this copy to DRAFT. Can be repeated.",
+)
+@click.option(
+    "--dry-run", is_flag=True, help="Show the draft and who has signed it, but do not change it."
+)
 @questions.YES
 @output_option
 def sign(
-    *, file: Path, keys: tuple[str, ...], trust_file: Path | None, copies: tuple[Path, ...],
-    dry_run: bool, yes: bool, output: str,
-) -> None:  # fmt: skip
+    *,
+    file: Path,
+    keys: tuple[str, ...],
+    trust_file: Path | None,
+    copies: tuple[Path, ...],
+    dry_run: bool,
+    yes: bool,
+    output: str,
+) -> None:
     """Sign the draft of an epoch, a clear or a trust document.
 
     The command needs no network. It shows what the signed bytes mean, and asks on a terminal. It
@@ -95,9 +116,17 @@ def sign(
         )
     if not isinstance(draft, Draft):
         sign_commands.sign_draft(
-            file, trust_file, None, keys, copies, is_typed=is_typed, dry_run=dry_run, yes=yes,
-            output=output, asks_always=True,
-        )  # fmt: skip
+            file,
+            trust_file,
+            None,
+            keys,
+            copies,
+            is_typed=is_typed,
+            dry_run=dry_run,
+            yes=yes,
+            output=output,
+            asks_always=True,
+        )
         return
     known = document_files.find_versions(load_trust(trust_file), trust_file.parent, file.parent)
     trust = max(known.values(), key=lambda one: one.version)
@@ -111,9 +140,16 @@ def sign(
 
 
 def _sign_object(
-    file: Path, draft: Draft, trust: Trust, signers: Sequence[Signer], copies: Sequence[Path],
-    *, dry_run: bool, yes: bool, output: str,
-) -> None:  # fmt: skip
+    file: Path,
+    draft: Draft,
+    trust: Trust,
+    signers: Sequence[Signer],
+    copies: Sequence[Path],
+    *,
+    dry_run: bool,
+    yes: bool,
+    output: str,
+) -> None:
     kind, now = _find_kind(file, draft), clock.now().wall
     others = {path: draft_file.read(path) for path in copies}
     merged = merge_copies("sign", trust, kind.role, draft, others, now=now)
@@ -140,24 +176,43 @@ def _sign_object(
 @click.command(epilog=PUBLISH_EXAMPLES)
 @click.argument("files", metavar="DRAFT [COPY]...", nargs=-1, required=True, type=FILE)
 @peer_options
-@click.option("--watch", is_flag=True,
-              help="For an epoch: wait until the sidecars have adopted it, and compare the share "
-                   "of denied requests before and after it.")  # fmt: skip
-@click.option("--timeout", "timeout_ms", default="60s", show_default=True, type=DURATION,
-              help="Maximum time that --watch waits, such as 60s. After this time, the command "
-                   "exits with status 124.")  # fmt: skip
+@click.option(
+    "--watch",
+    is_flag=True,
+    help="For an epoch: wait until the sidecars have adopted it, and compare the share "
+    "of denied requests before and after it.",
+)
+@click.option(
+    "--timeout",
+    "timeout_ms",
+    default="60s",
+    show_default=True,
+    type=DURATION,
+    help="Maximum time that --watch waits, such as 60s. After this time, the command "
+    "exits with status 124.",
+)
 @convergence.MAX_DENIALS
 @convergence.COMPARE_FOR
-@click.option("--force", is_flag=True,
-              help="Go on in spite of doubts about the fleet, as `epoch issue --force` and `trust "
-                   "publish --force` do. A draft that is outdated, was changed or lacks signatures "
-                   "is still refused.")  # fmt: skip
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Go on in spite of doubts about the fleet, as `epoch issue --force` and `trust "
+    "publish --force` do. A draft that is outdated, was changed or lacks signatures "
+    "is still refused.",
+)
 @questions.YES
 @output_option
 def publish(
-    *, options: PeerOptions, files: tuple[Path, ...], watch: bool, timeout_ms: int, force: bool,
-    yes: bool, output: str, **rest: Any,  # noqa: ANN401, the values of the check of denials
-) -> None:  # fmt: skip
+    *,
+    options: PeerOptions,
+    files: tuple[Path, ...],
+    watch: bool,
+    timeout_ms: int,
+    force: bool,
+    yes: bool,
+    output: str,
+    **rest: Any,  # noqa: ANN401, the values of the check of denials
+) -> None:
     """Publish a signed draft of an epoch, a clear or a trust document.
 
     The command needs no key, only an account that can write to the peers. If the holders signed

@@ -39,21 +39,37 @@ Examples:
 
 
 @click.command(epilog=EXAMPLES)
-@click.option("--url", default=DEFAULT_URL, show_default=True,
-              help="URL of the status port of a sidecar or an authority.")  # fmt: skip
+@click.option(
+    "--url",
+    default=DEFAULT_URL,
+    show_default=True,
+    help="URL of the status port of a sidecar or an authority.",
+)
 @output_option
 @click.option(
     "-w", "--watch", is_flag=True, help="Show the state again every second, until interrupted."
 )
-@click.option("--fleet", "whole", is_flag=True,
-              help="Show the state of each sidecar and each authority in the fleet. The command "
-                   "reads their reports and beats from the peers.")  # fmt: skip
-@click.option("--service", "services", multiple=True, metavar="NAME",
-              help="With --fleet, show only the sidecars of this service. Repeat the option for "
-                   "several services.")  # fmt: skip
-@click.option("--config", type=FILE,
-              help="Configuration file of the authority (authority.yaml), which contains the "
-                   "addresses of the peers. Required with --fleet.")  # fmt: skip
+@click.option(
+    "--fleet",
+    "whole",
+    is_flag=True,
+    help="Show the state of each sidecar and each authority in the fleet. The command "
+    "reads their reports and beats from the peers.",
+)
+@click.option(
+    "--service",
+    "services",
+    multiple=True,
+    metavar="NAME",
+    help="With --fleet, show only the sidecars of this service. Repeat the option for "
+    "several services.",
+)
+@click.option(
+    "--config",
+    type=FILE,
+    help="Configuration file of the authority (authority.yaml), which contains the "
+    "addresses of the peers. Required with --fleet.",
+)
 def status(
     url: str,
     output: str,
@@ -312,17 +328,26 @@ def _authority_rows(authorities: Mapping[str, Any]) -> Iterator[tuple[object, ..
 def _worker_row(worker: Mapping[str, Any]) -> tuple[object, ...]:
     state = worker.get("state") if worker["up"] else "silent"
     return (
-        worker["worker"], worker["pid"], state, worker.get("reason"), worker.get("in_flight"),
+        worker["worker"],
+        worker["pid"],
+        state,
+        worker.get("reason"),
+        worker.get("in_flight"),
         worker["restarts"],
-    )  # fmt: skip
+    )
 
 
 def _sink_row(name: str, sink: Mapping[str, Any]) -> tuple[object, ...]:
     state = sink["why"] or "sending"
     return (
-        name, sink["kind"], f"{sink['lag_ms']} ms", sink["records"], sink["failures"],
-        sink["dropped"], f"holds the gate: {state}" if sink["behind"] else state,
-    )  # fmt: skip
+        name,
+        sink["kind"],
+        f"{sink['lag_ms']} ms",
+        sink["records"],
+        sink["failures"],
+        sink["dropped"],
+        f"holds the gate: {state}" if sink["behind"] else state,
+    )
 
 
 def _format_time(wall_ms: int | None) -> str | None:

@@ -32,22 +32,46 @@ Example:
 
 @click.command(epilog=EXAMPLE)
 @peer_options
-@click.option("--epoch", "number", required=True, type=click.IntRange(1),
-              help="Number of the epoch to wait for.")  # fmt: skip
-@click.option("--all", "everybody", is_flag=True,
-              help="Wait for every sidecar that the newest epoch lists, even if the sidecar sends "
-                   "no reports. `epochgate epoch issue --instance` creates this list. Without a "
-                   "list, --all has no effect.")  # fmt: skip
-@click.option("--service", "services", multiple=True, metavar="NAME",
-              help="Wait only for the sidecars of this service. Repeat the option for several "
-                   "services.")  # fmt: skip
-@click.option("--timeout", "timeout_ms", default="60s", show_default=True, type=DURATION,
-              help="Maximum time to wait, such as 60s or 5m.")  # fmt: skip
+@click.option(
+    "--epoch",
+    "number",
+    required=True,
+    type=click.IntRange(1),
+    help="Number of the epoch to wait for.",
+)
+@click.option(
+    "--all",
+    "everybody",
+    is_flag=True,
+    help="Wait for every sidecar that the newest epoch lists, even if the sidecar sends "
+    "no reports. `epochgate epoch issue --instance` creates this list. Without a "
+    "list, --all has no effect.",
+)
+@click.option(
+    "--service",
+    "services",
+    multiple=True,
+    metavar="NAME",
+    help="Wait only for the sidecars of this service. Repeat the option for several services.",
+)
+@click.option(
+    "--timeout",
+    "timeout_ms",
+    default="60s",
+    show_default=True,
+    type=DURATION,
+    help="Maximum time to wait, such as 60s or 5m.",
+)
 @output_option
 def wait(
-    *, options: PeerOptions, number: int, everybody: bool, services: tuple[str, ...],
-    timeout_ms: int, output: str,
-) -> None:  # fmt: skip
+    *,
+    options: PeerOptions,
+    number: int,
+    everybody: bool,
+    services: tuple[str, ...],
+    timeout_ms: int,
+    output: str,
+) -> None:
     """Wait until every sidecar has adopted an epoch and its gate is open.
 
     A sidecar counts after it has sent a new report. The command does not wait for sidecars that
@@ -77,10 +101,14 @@ def wait(
         raise CliError(f"wait: {error}", terminal.BAD_DATA) from None
     live_fleet.print_warnings([*serving, *gone])
     if output == "json":
-        terminal.print_json({
-            "epoch": number, "reached": [one.name for one in serving], "missing": missing + gaps,
-            "ignored": [one.name for one in gone],
-        })  # fmt: skip
+        terminal.print_json(
+            {
+                "epoch": number,
+                "reached": [one.name for one in serving],
+                "missing": missing + gaps,
+                "ignored": [one.name for one in gone],
+            }
+        )
     if gaps:
         raise CliError(
             f"wait: epoch {number}: cannot look at all sidecars after {timeout_ms} ms: "

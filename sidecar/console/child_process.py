@@ -22,8 +22,14 @@ async def start(module: str, descriptors: Sequence[int] = ()) -> asyncio.subproc
     """
     # In its own session, it does not get the Ctrl-C of a terminal.
     return await asyncio.create_subprocess_exec(
-        sys.executable, "-I" if sys.flags.ignore_environment else "-P",
-        "-c", _CODE.format(module), _ROOT,
-        stdin=asyncio.subprocess.PIPE, stdout=asyncio.subprocess.PIPE, limit=LINE_MAX_BYTES,
-        start_new_session=True, pass_fds=descriptors,
-    )  # fmt: skip
+        sys.executable,
+        "-I" if sys.flags.ignore_environment else "-P",
+        "-c",
+        _CODE.format(module),
+        _ROOT,
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        limit=LINE_MAX_BYTES,
+        start_new_session=True,
+        pass_fds=descriptors,
+    )

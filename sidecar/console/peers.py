@@ -103,9 +103,12 @@ class Reader:
             return await self._peer.execute(want, tag + fresh_bytes(8).hex().encode())
 
     async def run(
-        self, commands: Sequence[WriteCommand], max_bytes: int, tag: bytes,
+        self,
+        commands: Sequence[WriteCommand],
+        max_bytes: int,
+        tag: bytes,
         value_max_bytes: int | None = None,
-    ) -> list[BatchReply]:  # fmt: skip
+    ) -> list[BatchReply]:
         """Run commands that only read; see `Peer.run`. Raises PeerError."""
         if any(command[0] not in _READS for command in commands):
             await self.write(commands, tag)
@@ -138,9 +141,13 @@ class PeerWatcher:
     """
 
     def __init__(
-        self, addresses: Sequence[PeerAddress], trust: Trust, now: Clock, log: Log,
+        self,
+        addresses: Sequence[PeerAddress],
+        trust: Trust,
+        now: Clock,
+        log: Log,
         on_news: Callable[[], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.view = View((trust,))
         self._addresses, self._now, self._log, self._on_news = addresses, now, log, on_news
         self._statuses = {address.id: PeerStatus(address.id) for address in addresses}

@@ -104,9 +104,13 @@ class Expiry:
 def of_epoch(epoch: Epoch) -> Expiry:
     """Return the entry of an epoch."""
     return Expiry(
-        Kind.EPOCH, f"epoch {epoch.seq}", epoch.predicate.not_before, epoch.predicate.not_after,
-        _ALL_DENIED, "Run `epochgate epoch renew`.",
-    )  # fmt: skip
+        Kind.EPOCH,
+        f"epoch {epoch.seq}",
+        epoch.predicate.not_before,
+        epoch.predicate.not_after,
+        _ALL_DENIED,
+        "Run `epochgate epoch renew`.",
+    )
 
 
 def of_domain(
@@ -121,9 +125,13 @@ def of_domain(
         beat_keys: IDs of keys that authorities are known to sign with.
     """
     document = Expiry(
-        Kind.TRUST, f"trust document {trust.version}", trust.body.issued_at, trust.body.expires,
-        _ALL_DENIED, f"Run `epochgate trust renew`, {_PUBLISH}.",
-    )  # fmt: skip
+        Kind.TRUST,
+        f"trust document {trust.version}",
+        trust.body.issued_at,
+        trust.body.expires,
+        _ALL_DENIED,
+        f"Run `epochgate trust renew`, {_PUBLISH}.",
+    )
     in_use = {*beat_keys, *_needed_signers(trust, epoch)}
     keys = (entry for role in Role for entry in _of_role(trust, role, in_use))
     entries = [document, *(key for key in keys if key.required or now < key.not_after)]
@@ -156,9 +164,14 @@ def _of_role(trust: Trust, role: Role, in_use: Collection[str]) -> Iterator[Expi
             advice = f"Where this key is still in use, change to another {role.value} key."
         # A key has no start date of its own, so its lifetime counts from the trust document.
         yield Expiry(
-            Kind.KEY, f"{role.value} key {key[:16]}", trust.body.issued_at, end,
-            _KEY_EFFECTS[role], advice, required=key in in_use or not has_successors,
-        )  # fmt: skip
+            Kind.KEY,
+            f"{role.value} key {key[:16]}",
+            trust.body.issued_at,
+            end,
+            _KEY_EFFECTS[role],
+            advice,
+            required=key in in_use or not has_successors,
+        )
 
 
 def earliest_first(entries: Iterable[Expiry]) -> list[Expiry]:

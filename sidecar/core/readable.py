@@ -57,20 +57,29 @@ TRANSIENT_DRILLS = Feature("transient drills", "0.4.0", halt.TYPE, ("transient",
 COMPACTIONS = Feature("compactions of ended halts", "0.4.0", halt.TYPE, ("compaction",))
 TOOL_HALTS = Feature("halts of tools", "0.5.0", halt.TYPE, ("scope", "kind", "=tool"))
 _CALLER_PATHS = (
-    (policy_body.TYPE, ("rules", "*", "callers")), (policy_body.TYPE, ("audit", "caller")),
+    (policy_body.TYPE, ("rules", "*", "callers")),
+    (policy_body.TYPE, ("audit", "caller")),
     (policy_body.TYPE, ("**", "code", "*", "*", "=request.caller")),
-    (routes.TYPE, ("attributes", "agent", "from")), (routes.TYPE, ("attributes", "tenant", "from")),
+    (routes.TYPE, ("attributes", "agent", "from")),
+    (routes.TYPE, ("attributes", "tenant", "from")),
     (epoch.STATEMENT_TYPE, ("predicate", "scope", "tenants", "*", "=!")),
-)  # fmt: skip
+)
 _MODEL_KEYS = ("=none", "any_content_type", "only_listed", "separator", "sources", "spelling")
 _POLICY_PATHS = (
-    *(("model", key) for key in _MODEL_KEYS), ("tools",), ("budgets", "tools"),
-    ("rules", "*", "runs"), ("rules", "*", "stream_timeout_ms"),
-)  # fmt: skip
+    *(("model", key) for key in _MODEL_KEYS),
+    ("tools",),
+    ("budgets", "tools"),
+    ("rules", "*", "runs"),
+    ("rules", "*", "stream_timeout_ms"),
+)
 _EACH_SOURCE = ("model", "sources", "*")
 _SOURCES = "policies with sources of models, tools, runs or streamTimeout"
 FEATURES = (
-    SERVICE_ENTRIES, KEY_HOLDERS, TRANSIENT_DRILLS, COMPACTIONS, TOOL_HALTS,
+    SERVICE_ENTRIES,
+    KEY_HOLDERS,
+    TRANSIENT_DRILLS,
+    COMPACTIONS,
+    TOOL_HALTS,
     *(Feature("verified names of callers", "0.6.0", *where) for where in _CALLER_PATHS),
     *(Feature(_SOURCES, "0.5.0", policy_body.TYPE, path) for path in _POLICY_PATHS),
     *(
@@ -83,7 +92,7 @@ FEATURES = (
     ),
     Feature("upstreams with HTTP/2", "0.6.0", routes.TYPE, ("upstreams", "*", "protocol")),
     Feature("exempt gRPC methods", "0.6.0", routes.TYPE, ("exempt", "*", "protocol")),
-)  # fmt: skip
+)
 _OTHER_VARIANT = ("rollout", "otherwise")  # a policy within a policy
 
 

@@ -54,19 +54,28 @@ _PROBES = (
     _Probe("POST", UNROUTED),
     # A gate that believes these headers denies the request as malformed, and not as unrouted.
     _Probe(
-        "POST", UNROUTED, " with forged X-Forwarded-* headers",
+        "POST",
+        UNROUTED,
+        " with forged X-Forwarded-* headers",
         {"x-forwarded-method": "TRACE", "x-forwarded-uri": "forged", "x-forwarded-host": "for ged"},
     ),
     _Probe(
-        "POST", UNROUTED, " that claims to be a permitted health check",
+        "POST",
+        UNROUTED,
+        " that claims to be a permitted health check",
         {
-            "x-forwarded-method": "GET", "x-forwarded-uri": "/health", "x-forwarded-host": "forged",
-            "x-original-method": "GET", "x-original-uri": "/health", "x-original-url": "/health",
-            "x-envoy-original-path": "/health", "x-epochgate-decision": "permit",
+            "x-forwarded-method": "GET",
+            "x-forwarded-uri": "/health",
+            "x-forwarded-host": "forged",
+            "x-original-method": "GET",
+            "x-original-uri": "/health",
+            "x-original-url": "/health",
+            "x-envoy-original-path": "/health",
+            "x-epochgate-decision": "permit",
         },
         wrong_reasons=frozenset(),
     ),
-)  # fmt: skip
+)
 
 
 def parse_url(url: str) -> SplitResult:

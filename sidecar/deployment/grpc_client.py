@@ -43,9 +43,12 @@ class Channel(Http2Client):
     """The connections to one gRPC server."""
 
     async def call(
-        self, method: str, message: bytes = b"", metadata: Mapping[str, str] | None = None,
+        self,
+        method: str,
+        message: bytes = b"",
+        metadata: Mapping[str, str] | None = None,
         on_head: Callable[[], None] | None = None,
-    ) -> Reply:  # fmt: skip
+    ) -> Reply:
         """Return the response to a call. The caller limits the time.
 
         Raises:

@@ -129,9 +129,13 @@ class Http2Client:
             connection.close()
 
     async def request(
-        self, method: str, path: str, headers: Mapping[str, str], body: bytes = b"",
+        self,
+        method: str,
+        path: str,
+        headers: Mapping[str, str],
+        body: bytes = b"",
         on_head: Callable[[Response], None] | None = None,
-    ) -> Response:  # fmt: skip
+    ) -> Response:
         """Return the complete response to a request. The caller limits the time.
 
         `on_head` gets the response as soon as it has its headers; its body grows afterwards.
@@ -141,9 +145,12 @@ class Http2Client:
             OSError: no connection could be made.
         """
         fields = {
-            ":method": method, ":scheme": self._parts.scheme, ":path": path,
-            ":authority": self._parts.netloc, **headers,
-        }  # fmt: skip
+            ":method": method,
+            ":scheme": self._parts.scheme,
+            ":path": path,
+            ":authority": self._parts.netloc,
+            **headers,
+        }
         head = b"".join(hpack.encode(name.encode(), text.encode()) for name, text in fields.items())
         connection, call = await self._free_connection(), _Call(on_head)
         stream = connection.session.open(call)

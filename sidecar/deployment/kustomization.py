@@ -9,9 +9,18 @@ from sidecar.deployment.inventory import tables_at, text_at
 
 FILE_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _UNDERSTOOD = (
-    "apiVersion", "kind", "metadata", "namespace", "resources", "patches", "patchesStrategicMerge",
-    "configMapGenerator", "secretGenerator", "generatorOptions", "replicas",
-)  # fmt: skip
+    "apiVersion",
+    "kind",
+    "metadata",
+    "namespace",
+    "resources",
+    "patches",
+    "patchesStrategicMerge",
+    "configMapGenerator",
+    "secretGenerator",
+    "generatorOptions",
+    "replicas",
+)
 _PATCHED_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 # The lists of a pod that a patch merges, and the key that identifies an entry.
 _MERGE_KEYS = dict.fromkeys(("containers", "initContainers", "env", "volumes"), "name") | {

@@ -30,9 +30,15 @@ _RESTS_ON = {
     Demand.REGIONS: (("2.6",), "the epoch is valid in all regions"),
 }
 _PROFILES = {
-    "10.1": "sovereign", "10.2": "multi-region", "10.3": "financial", "10.4": "healthcare",
-    "10.5": "enterprise", "10.6": "multi-agent", "10.7": "kubernetes", "10.8": "distributed",
-}  # fmt: skip
+    "10.1": "sovereign",
+    "10.2": "multi-region",
+    "10.3": "financial",
+    "10.4": "healthcare",
+    "10.5": "enterprise",
+    "10.6": "multi-agent",
+    "10.7": "kubernetes",
+    "10.8": "distributed",
+}
 
 
 def not_demanded(demands: Collection[str], profile: str, *, is_observed: bool) -> dict[str, str]:

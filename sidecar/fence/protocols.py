@@ -36,9 +36,13 @@ _MESSAGE_EVENT: Final = b"event: message\ndata: %b\n\n"
 
 _ANTHROPIC_TYPES: Final = {403: "permission_error", 413: "request_too_large", 504: "timeout_error"}
 _RPC_STATUSES: Final = {
-    403: "PERMISSION_DENIED", 408: "DEADLINE_EXCEEDED", 501: "UNIMPLEMENTED", 502: "UNAVAILABLE",
-    503: "UNAVAILABLE", 504: "DEADLINE_EXCEEDED",
-}  # fmt: skip
+    403: "PERMISSION_DENIED",
+    408: "DEADLINE_EXCEEDED",
+    501: "UNIMPLEMENTED",
+    502: "UNAVAILABLE",
+    503: "UNAVAILABLE",
+    504: "DEADLINE_EXCEEDED",
+}
 _SERVER_ERROR: Final = 500
 _INTERNAL_ERROR: Final = -32603
 _STRUCT: Final = "type.googleapis.com/google.protobuf.Struct"
@@ -176,8 +180,17 @@ A2A_JSON_RPC: Final = Form("A2A over JSON-RPC", _JSON, _a2a_json_rpc, _PLAIN_EVE
 A2A_REST: Final = Form("A2A over HTTP+JSON", _JSON, _a2a_rest, _NAMED_EVENT)
 
 FORMS: Final = (
-    OPENAI, RESPONSES, ANTHROPIC, OPEN_INFERENCE, OLLAMA, TGI, MCP, A2A_JSON_RPC, A2A_REST, PROBLEM,
-)  # fmt: skip
+    OPENAI,
+    RESPONSES,
+    ANTHROPIC,
+    OPEN_INFERENCE,
+    OLLAMA,
+    TGI,
+    MCP,
+    A2A_JSON_RPC,
+    A2A_REST,
+    PROBLEM,
+)
 
 # The match that begins first counts, and then the first row. A prefix may precede a path, because
 # gateways put services below one.

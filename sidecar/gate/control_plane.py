@@ -189,9 +189,12 @@ async def run_control_plane(
 
 
 async def _open_status(
-    plane: ControlPlane, opened: AsyncExitStack, stopping: asyncio.Event, expiries: ExpiryWatch,
+    plane: ControlPlane,
+    opened: AsyncExitStack,
+    stopping: asyncio.Event,
+    expiries: ExpiryWatch,
     *files: TrustFileWatch | TlsFileWatch,
-) -> None:  # fmt: skip
+) -> None:
     parts, config = plane.parts, plane.parts.config
 
     def state() -> Mapping[str, object]:
@@ -200,9 +203,11 @@ async def _open_status(
         return {**plane.state(), "expiries": expiries.state(), "problems": problems}
 
     routes = status_port.build(
-        not_ready=plane.not_ready_reason, state=state, metrics=plane.render_metrics,
+        not_ready=plane.not_ready_reason,
+        state=state,
+        metrics=plane.render_metrics,
         draining=stopping.is_set,
-    )  # fmt: skip
+    )
     status = await open_status_port(routes, config.status, parts.log, config.proxy.pod_addresses)
     opened.push_async_callback(status.cleanup)
 
@@ -217,9 +222,16 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
         opened.callback(peer.close)
     trust_file = TrustFileWatch(config.trust_file, parts.trust, parts.log)
     driver = follower.open_driver(
-        config, parts.trust, peers, parts.gate, parts.log, plane.state_changes.on_notification,
-        identity=parts.identity, local_status=plane.local_status, trust_file=trust_file,
-    )  # fmt: skip
+        config,
+        parts.trust,
+        peers,
+        parts.gate,
+        parts.log,
+        plane.state_changes.on_notification,
+        identity=parts.identity,
+        local_status=plane.local_status,
+        trust_file=trust_file,
+    )
     reader = config, parts.trust, peers, parts.identity
     remote_checkpoints = follower.open_remote_checkpoints(
         *reader, plane.log_folders, gate=parts.gate, log=parts.log
@@ -237,10 +249,13 @@ async def _serve(plane: ControlPlane, opened: AsyncExitStack) -> None:
     async with asyncio.TaskGroup() as tasks:
         writing = tasks.create_task(parts.audit_log.run())
         jobs = [
-            plane.state_changes.watch(parts.gate), plane.integrity.run(driver),
-            follower.follow(driver, remote_checkpoints, news), expiries.run(),
-            follower.check_servers(peers, parts.log), trust_file.run(lambda: in_force()[0]),
-        ]  # fmt: skip
+            plane.state_changes.watch(parts.gate),
+            plane.integrity.run(driver),
+            follower.follow(driver, remote_checkpoints, news),
+            expiries.run(),
+            follower.check_servers(peers, parts.log),
+            trust_file.run(lambda: in_force()[0]),
+        ]
         if driver is None:
             jobs.append(follower.report_without_follower(*reader, plane.local_status))
         while_serving = [tasks.create_task(job) for job in jobs]
@@ -283,10 +298,15 @@ def _build(
     identity = follower.identity(config, keys.signer)
     name = f"{identity.instance}-{log_name}" if log_name else identity.instance
     own_log = audit_log.open_audit_log(
-        replace(config.audit, dir=config.audit.dir / log_name), keys,
-        checkpoint.origin(trust.domain, name), gate, log,
-        state_dir=config.state_dir, trust=trust.sha256, **fingerprint.recorded(loaded.origins),
-    )  # fmt: skip
+        replace(config.audit, dir=config.audit.dir / log_name),
+        keys,
+        checkpoint.origin(trust.domain, name),
+        gate,
+        log,
+        state_dir=config.state_dir,
+        trust=trust.sha256,
+        **fingerprint.recorded(loaded.origins),
+    )
     opened.callback(own_log.journal.close)
     metrics.audit = lambda: own_log.sequencer.gauges
     metrics.quorum_required.set(max(config.sync.quorum, trust.body.quorum.r))

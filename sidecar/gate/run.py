@@ -48,10 +48,15 @@ class LocalDataPlane:
         self._fence_key = make_key(config.fence_key_file)
         keys = parent_keys.load_parent_keys(config.parent_key_file)
         self._server = Servers(
-            config, parts.gate, parts.audit_log.recorder, parts.observer, parts.log,
-            fence=fence_signer(self._fence_key), tokens=parent_keys.make_tokens(keys, config),
+            config,
+            parts.gate,
+            parts.audit_log.recorder,
+            parts.observer,
+            parts.log,
+            fence=fence_signer(self._fence_key),
+            tokens=parent_keys.make_tokens(keys, config),
             socks={},
-        )  # fmt: skip
+        )
 
     def on_snapshot(self, snapshot: Snapshot) -> None:
         """Check the running exchanges against a new snapshot."""

@@ -67,15 +67,21 @@ class Servers:
         self._all: dict[str, Server | AuthzServer] = {}
         if settings.inbound is not None:
             self._proxy = self._all[INBOUND] = Server(
-                settings, gate, clock.now, recorder, observer, fence, tokens=tokens,
-                socks=socks.get(INBOUND, ()), records_clients=records_clients,
-            )  # fmt: skip
+                settings,
+                gate,
+                clock.now,
+                recorder,
+                observer,
+                fence,
+                tokens=tokens,
+                socks=socks.get(INBOUND, ()),
+                records_clients=records_clients,
+            )
         # The port that a proxy connects to says nothing about the upstream.
         any_port = replace(settings, transparent=False, pod_ports=())
         context = partial(
-            make_context, any_port, gate, clock.now, recorder, observer,
-            fence, tokens=tokens,
-        )  # fmt: skip
+            make_context, any_port, gate, clock.now, recorder, observer, fence, tokens=tokens
+        )
         if settings.authz_http is not None:
             from sidecar.gate.ext_authz.http_server import HttpServer  # noqa: PLC0415 (saves memory)
 

@@ -212,11 +212,20 @@ def _tls() -> ssl.SSLContext:
 
 @click.command("epochgate-sign-vault", epilog=EXAMPLE, context_settings=program.SETTINGS)
 @click.argument("key")
-@click.option("--mount", default="transit", show_default=True, metavar="PATH",
-              help="Path at which the Transit engine is enabled.")  # fmt: skip
-@click.option("--key-version", type=click.IntRange(min=1), metavar="NUMBER",
-              help="Version of the key. Each version has its own public key, so the program never "
-                   "follows a rotation by itself.  [default: 1]")  # fmt: skip
+@click.option(
+    "--mount",
+    default="transit",
+    show_default=True,
+    metavar="PATH",
+    help="Path at which the Transit engine is enabled.",
+)
+@click.option(
+    "--key-version",
+    type=click.IntRange(min=1),
+    metavar="NUMBER",
+    help="Version of the key. Each version has its own public key, so the program never "
+    "follows a rotation by itself.  [default: 1]",
+)
 @program.public_option
 def main(*, key: str, mount: str, key_version: int | None, public: bool) -> None:
     """Sign standard input with an Ed25519 key of Vault's Transit engine.

@@ -127,9 +127,12 @@ def describe_prune(boundary: SegmentBoundary, first: int, before_ms: int) -> dic
         before_ms: All removed records are older than this; ms since 1970.
     """
     return {
-        "before": before_ms, "prev": boundary.prev, "root": boundary.root,
-        "segments": [first, boundary.segment - 1], "size": boundary.size,
-    }  # fmt: skip
+        "before": before_ms,
+        "prev": boundary.prev,
+        "root": boundary.root,
+        "segments": [first, boundary.segment - 1],
+        "size": boundary.size,
+    }
 
 
 def encode(start: LogStart) -> bytes:

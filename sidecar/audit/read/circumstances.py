@@ -129,11 +129,15 @@ def select(
         "version": None if version else f"the record of the sidecar's start {_ABSENT}",
     }
     return Circumstances(
-        model=model, model_files=files, changed_ms=next(changed, None) if is_known else None,
-        policy_sha256=decision.policy_sha, epoch=decision.epoch.seq if decision.epoch else None,
-        signed_by=signed_by, version=str(version) if version else None,
+        model=model,
+        model_files=files,
+        changed_ms=next(changed, None) if is_known else None,
+        policy_sha256=decision.policy_sha,
+        epoch=decision.epoch.seq if decision.epoch else None,
+        signed_by=signed_by,
+        version=str(version) if version else None,
         cannot_tell={name: why for name, why in whys.items() if why},
-    )  # fmt: skip
+    )
 
 
 def _main_log(decision: DecisionRecord) -> str:

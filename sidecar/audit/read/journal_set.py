@@ -21,16 +21,27 @@ from sidecar.core.reason import ProtocolError
 from sidecar.runtime.host import bounded_read
 
 __all__ = [
-    "SMALL_FILES", "NoLogError", "claimed_name", "copy", "find", "find_all", "find_distinct",
-    "has_boot", "report_duplicates",
-]  # fmt: skip
+    "SMALL_FILES",
+    "NoLogError",
+    "claimed_name",
+    "copy",
+    "find",
+    "find_all",
+    "find_distinct",
+    "has_boot",
+    "report_duplicates",
+]
 
 _PROGRESS_BYTES = 16 * 1024 * 1024
 STORE_NOTES = ("source", "conflict")  # what a log store has noted about a log
 # They are read before the records, so that the records contain everything that they name.
 SMALL_FILES = (
-    log_start.BASE, checkpoints.COSIGNED, checkpoints.CHECKPOINT, checkpoints.VKEY, *STORE_NOTES,
-)  # fmt: skip
+    log_start.BASE,
+    checkpoints.COSIGNED,
+    checkpoints.CHECKPOINT,
+    checkpoints.VKEY,
+    *STORE_NOTES,
+)
 
 
 def find(folder: Path) -> list[Path]:

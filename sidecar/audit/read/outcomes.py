@@ -29,9 +29,7 @@ class Outcomes:
         counted_denials: Denials without a record of their own; `ended` includes them.
     """
 
-    __slots__ = (
-        "_open", "_pruned", "_pruned_permits", "counted_denials", "ended", "interrupted",
-    )  # fmt: skip
+    __slots__ = ("_open", "_pruned", "_pruned_permits", "counted_denials", "ended", "interrupted")
 
     def __init__(self, pruned: int = 0) -> None:
         self.ended = Counter[str](dict.fromkeys(KINDS, 0))

@@ -176,10 +176,13 @@ class RecordFilter:
     @property
     def _field_values(self) -> tuple[tuple[str, str | None], ...]:
         return (
-            ("decision", self.decision), ("reason", self.reason), ("route", self.route),
-            ("trace_id", self.trace), ("decision_id", self.request),
+            ("decision", self.decision),
+            ("reason", self.reason),
+            ("route", self.route),
+            ("trace_id", self.trace),
+            ("decision_id", self.request),
             ("parent_id", self.parent),
-        )  # fmt: skip
+        )
 
 
 class _SelectedRequests:

@@ -120,9 +120,8 @@ class HttpPost:
         headers = {**self._headers, **secrets}
         try:
             async with self._open_session().post(
-                self._url, data=body, headers=headers, allow_redirects=False,
-                ssl=access.tls or True,
-            ) as answer:  # fmt: skip
+                self._url, data=body, headers=headers, allow_redirects=False, ssl=access.tls or True
+            ) as answer:
                 response_body = await _read_limited(answer.content)
                 if answer.status >= HTTPStatus.BAD_REQUEST:
                     response_body = _hide(response_body, [access.secret or "", *secrets.values()])

@@ -75,7 +75,10 @@ def _event(service: str, log: str, entry: Entry) -> dict[str, object]:
     instance, kind = str(fields.get("inst")), str(fields.get("type"))
     return {
         "labels": {
-            "id": instance, "instance": instance, "app": service, "version": __version__,
+            "id": instance,
+            "instance": instance,
+            "app": service,
+            "version": __version__,
             "origin": log,
         },
         "decision_id": record.decision_id(str(fields.get("boot")), entry.seq),
@@ -83,7 +86,7 @@ def _event(service: str, log: str, entry: Entry) -> dict[str, object]:
         **_event_body(kind, fields),
         "timestamp": _rfc3339(entry.ts),
         "epochgate": msgspec.Raw(entry.line),
-    }  # fmt: skip
+    }
 
 
 def _event_body(kind: str, fields: Mapping[str, Any]) -> dict[str, object]:

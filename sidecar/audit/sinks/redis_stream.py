@@ -88,11 +88,18 @@ class RedisStream:
         # Only the shipper sets a timeout. A second one here would make it unclear which of them
         # expired.
         self._pool = ConnectionPool(
-            _Connection, login=credentials.Login(settings), user=settings.username,
-            host=url.host, port=url.port, db=url.db,
-            socket_timeout=None, socket_connect_timeout=None, retry=Retry(NoBackoff(), 0),
-            protocol=2, driver_info=None,
-        )  # fmt: skip
+            _Connection,
+            login=credentials.Login(settings),
+            user=settings.username,
+            host=url.host,
+            port=url.port,
+            db=url.db,
+            socket_timeout=None,
+            socket_connect_timeout=None,
+            retry=Retry(NoBackoff(), 0),
+            protocol=2,
+            driver_info=None,
+        )
         self._tls = url.tls
         self._client = Redis.from_pool(self._pool)
 

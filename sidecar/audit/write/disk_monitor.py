@@ -220,9 +220,12 @@ class DiskMonitor:
         capacity_bytes = disk_usage.capacity_bytes(usage, settings.disk_budget_bytes)
         left_s = space_forecast.seconds_left(
             0 if self._sequencer.space.is_full else capacity_bytes - usage.used_bytes,
-            growth, denial_room_bytes, usage.full_segments,
-            retention_s=settings.retention_ms / 1000, wall_s=self._clock().wall / 1000,
-        )  # fmt: skip
+            growth,
+            denial_room_bytes,
+            usage.full_segments,
+            retention_s=settings.retention_ms / 1000,
+            wall_s=self._clock().wall / 1000,
+        )
         self._sequencer.space = replace(
             self._sequencer.space,
             growth_bytes_per_s=round(bytes_per_s),

@@ -73,12 +73,33 @@ class Journal:
     """
 
     __slots__ = (
-        "_checked_offset", "_deferred", "_durable_callbacks", "_earlier_bytes",
-        "_flushes_before_retry", "_full_segments", "_lock", "_next_segment", "_offset",
-        "_open_later", "_segment", "_segment_bytes", "_synced_bytes", "_write_error",
-        "can_preallocate", "durable", "folder", "lacks_segment_space", "new_segments",
-        "on_flush_wanted", "on_work", "prev", "recovery", "segment_number", "seq", "unsequenced",
-    )  # fmt: skip
+        "_checked_offset",
+        "_deferred",
+        "_durable_callbacks",
+        "_earlier_bytes",
+        "_flushes_before_retry",
+        "_full_segments",
+        "_lock",
+        "_next_segment",
+        "_offset",
+        "_open_later",
+        "_segment",
+        "_segment_bytes",
+        "_synced_bytes",
+        "_write_error",
+        "can_preallocate",
+        "durable",
+        "folder",
+        "lacks_segment_space",
+        "new_segments",
+        "on_flush_wanted",
+        "on_work",
+        "prev",
+        "recovery",
+        "segment_number",
+        "seq",
+        "unsequenced",
+    )
 
     def __init__(self, folder: Path, segment_bytes: int) -> None:
         self._lock = journal_folder.lock(folder)
@@ -131,9 +152,15 @@ class Journal:
         return self.segment_number * self._segment_bytes + self._offset - self._synced_bytes
 
     def recover(
-        self, signer: Signer, origin: str, boot_id: str, instance: str, now: Now,
-        *, wait_for_room: bool = False,
-    ) -> Recovery:  # fmt: skip
+        self,
+        signer: Signer,
+        origin: str,
+        boot_id: str,
+        instance: str,
+        now: Now,
+        *,
+        wait_for_room: bool = False,
+    ) -> Recovery:
         """Verify the content of the folder and make the journal writable.
 
         Args:
@@ -348,9 +375,16 @@ class Journal:
             else:
                 next_number = self.segment_number + 1
         return Flush(
-            written_records, tuple(self._full_segments), self._segment, self._checked_offset,
-            self._offset, self.segment_number, self.folder, next_number, self._segment_bytes,
-        )  # fmt: skip
+            written_records,
+            tuple(self._full_segments),
+            self._segment,
+            self._checked_offset,
+            self._offset,
+            self.segment_number,
+            self.folder,
+            next_number,
+            self._segment_bytes,
+        )
 
     def finish_flush(self, flush: Flush, next_segment: int | None) -> None:
         """Take over the result of a flush, in the event loop."""

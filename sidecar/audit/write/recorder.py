@@ -101,11 +101,31 @@ class Recorder:
     """
 
     __slots__ = (
-        "_beat", "_boot", "_call_soon", "_decision_templates", "_digest_key", "_epoch", "_instance",
-        "_is_write_scheduled", "_journal", "_lacks_space", "_outcome_templates", "_place_hold",
-        "_policy_sha", "_reads_parents", "_receipts", "_recording", "_records_headers",
-        "_records_model", "_rollout", "_snapshot", "_trust", "denials", "share", "state_bytes",
-    )  # fmt: skip
+        "_beat",
+        "_boot",
+        "_call_soon",
+        "_decision_templates",
+        "_digest_key",
+        "_epoch",
+        "_instance",
+        "_is_write_scheduled",
+        "_journal",
+        "_lacks_space",
+        "_outcome_templates",
+        "_place_hold",
+        "_policy_sha",
+        "_reads_parents",
+        "_receipts",
+        "_recording",
+        "_records_headers",
+        "_records_model",
+        "_rollout",
+        "_snapshot",
+        "_trust",
+        "denials",
+        "share",
+        "state_bytes",
+    )
 
     def __init__(
         self,
@@ -185,23 +205,36 @@ class Recorder:
         if isinstance(decision, Denial):
             annotations = with_problem(annotations, decision, now)
         return DecisionRecord(
-            annotations=annotations, beat=self._beat, boot=self._boot, clause=clause,
+            annotations=annotations,
+            beat=self._beat,
+            boot=self._boot,
+            clause=clause,
             decision="deny" if route is None else "permit",
             decision_id=record.decision_id(self._boot, seq),
-            epoch=self._epoch, headers=headers, inst=self._instance,
+            epoch=self._epoch,
+            headers=headers,
+            inst=self._instance,
             lease_ms_left=_lease_ms_left(lease, now),
             method="" if head is None else _printable(head.method, METHOD_MAX_BYTES),
             parent_id=head.parent.decision_id or None if self._reads_parents and head else None,
             path="" if head is None else self._path(head),
-            policy_sha=self._policy_sha, prev=self._journal.prev,
-            reason=None if reason is None else reason.code, req_h=None, rollout=self._rollout,
+            policy_sha=self._policy_sha,
+            prev=self._journal.prev,
+            reason=None if reason is None else reason.code,
+            req_h=None,
+            rollout=self._rollout,
             route=None if route is None else route.name,
             rule=None if rule is None else rule.name,
-            seq=seq, subject_h=subject, tenant_h=tenant, trace_id=_checked_trace_id(trace_id),
-            trust_v=self._trust, ts=now.wall, type="decision",
+            seq=seq,
+            subject_h=subject,
+            tenant_h=tenant,
+            trace_id=_checked_trace_id(trace_id),
+            trust_v=self._trust,
+            ts=now.wall,
+            type="decision",
             upstream=None if route is None else route.upstream.name,
             v=1,
-        )  # fmt: skip
+        )
 
     def _is_usual(self, permit: Permit) -> bool:
         """Return whether snapshot, route and rule give all fields that a template has fixed."""
@@ -220,10 +253,15 @@ class Recorder:
                 self._decision_templates[key] = DecisionTemplate(sample)
             return _encode(sample)
         return template.fill(
-            self._annotations(permit, head)[0], _lease_ms_left(permit.snapshot.lease, now),
-            _printable(head.method, METHOD_MAX_BYTES), self._path(head), self._journal.prev,
-            self._journal.seq, trace_id=_checked_trace_id(trace_id), ts=now.wall,
-        )  # fmt: skip
+            self._annotations(permit, head)[0],
+            _lease_ms_left(permit.snapshot.lease, now),
+            _printable(head.method, METHOD_MAX_BYTES),
+            self._path(head),
+            self._journal.prev,
+            self._journal.seq,
+            trace_id=_checked_trace_id(trace_id),
+            ts=now.wall,
+        )
 
     def _path(self, head: RequestHead) -> str:
         return _printable(head.path, _path_max) if self._recording.paths else ""
@@ -338,11 +376,21 @@ class Recorder:
             line = template.fill(decision_id, dur_us, journal.prev, journal.seq, now.wall)
         else:
             outcome = OutcomeRecord(
-                boot=self._boot, decision_id=decision_id, dur_us=dur_us, inst=self._instance,
-                outcome=kind, prev=journal.prev, reason=None if reason is None else reason.code,
-                resp_h=traffic, sent=sent, seq=journal.seq, status=status, ts=now.wall,
-                type="outcome", v=1,
-            )  # fmt: skip
+                boot=self._boot,
+                decision_id=decision_id,
+                dur_us=dur_us,
+                inst=self._instance,
+                outcome=kind,
+                prev=journal.prev,
+                reason=None if reason is None else reason.code,
+                resp_h=traffic,
+                sent=sent,
+                seq=journal.seq,
+                status=status,
+                ts=now.wall,
+                type="outcome",
+                v=1,
+            )
             line = _encode(outcome)
             recurs = traffic is None or outcome.grpc_code is not None  # unlike counts of bytes
             if is_usual and recurs and len(self._outcome_templates) < TEMPLATES_MAX:
@@ -383,10 +431,16 @@ class Recorder:
     ) -> bytes:
         return canonical.dump(
             StateChangeRecord(
-                boot=self._boot, detail=dict(detail), inst=self._instance, prev=self._journal.prev,
-                seq=self._journal.seq, ts=wall_ms, type=kind, v=1,
+                boot=self._boot,
+                detail=dict(detail),
+                inst=self._instance,
+                prev=self._journal.prev,
+                seq=self._journal.seq,
+                ts=wall_ms,
+                type=kind,
+                v=1,
             )
-        )  # fmt: skip
+        )
 
     def _append(self, line: bytes) -> bool:
         try:

@@ -106,11 +106,16 @@ def recovered_record(
     }
     return canonical.dump(
         StateChangeRecord(
-            boot=boot_id, detail={**detail, "size": torn_write.size}, inst=instance, prev=prev,
+            boot=boot_id,
+            detail={**detail, "size": torn_write.size},
+            inst=instance,
+            prev=prev,
             seq=seq,
-            ts=now.wall, type="recovered", v=1,
+            ts=now.wall,
+            type="recovered",
+            v=1,
         )
-    )  # fmt: skip
+    )
 
 
 def _check_coverage(start: LogStart, checkpoint: Checkpoint | None, paths: Sequence[Path]) -> None:

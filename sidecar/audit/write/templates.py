@@ -28,24 +28,56 @@ class DecisionTemplate:
 
     def __init__(self, sample: DecisionRecord) -> None:
         with_holes = replace(
-            sample, annotations=UNSET, decision_id=msgspec.Raw(b'"%b-\0"' % sample.boot.encode()),
-            lease_ms_left=_RAW_HOLE, method=_RAW_HOLE, path=_RAW_HOLE, prev=_HEX_HOLE,
-            seq=_RAW_HOLE, trace_id=_RAW_HOLE, ts=_RAW_HOLE,
-        )  # fmt: skip
+            sample,
+            annotations=UNSET,
+            decision_id=msgspec.Raw(b'"%b-\0"' % sample.boot.encode()),
+            lease_ms_left=_RAW_HOLE,
+            method=_RAW_HOLE,
+            path=_RAW_HOLE,
+            prev=_HEX_HOLE,
+            seq=_RAW_HOLE,
+            trace_id=_RAW_HOLE,
+            ts=_RAW_HOLE,
+        )
         self._parts = _encode(with_holes).removeprefix(b"{").split(_HOLE)
 
     def fill(
-        self, annotations: dict[str, str] | UnsetType, lease_ms_left: int | None, method: str,
-        path: str, prev: str, seq: int, *, trace_id: str | None, ts: int,
-    ) -> bytes:  # fmt: skip
+        self,
+        annotations: dict[str, str] | UnsetType,
+        lease_ms_left: int | None,
+        method: str,
+        path: str,
+        prev: str,
+        seq: int,
+        *,
+        trace_id: str | None,
+        ts: int,
+    ) -> bytes:
         """Return the record with these fields, and with the decision ID that `seq` gives."""
         part, index = self._parts, _encode(seq)
         start = b"{" if annotations is UNSET else b'{"annotations":' + _encode(annotations) + b","
-        return b"".join([
-            start, part[0], index, part[1], _encode(lease_ms_left), part[2], _encode(method),
-            part[3], _encode(path), part[4], prev.encode(), part[5], index, part[6],
-            _encode(trace_id), part[7], _encode(ts), part[8],
-        ])  # fmt: skip
+        return b"".join(
+            [
+                start,
+                part[0],
+                index,
+                part[1],
+                _encode(lease_ms_left),
+                part[2],
+                _encode(method),
+                part[3],
+                _encode(path),
+                part[4],
+                prev.encode(),
+                part[5],
+                index,
+                part[6],
+                _encode(trace_id),
+                part[7],
+                _encode(ts),
+                part[8],
+            ]
+        )
 
 
 class OutcomeTemplate:
@@ -55,15 +87,30 @@ class OutcomeTemplate:
 
     def __init__(self, sample: OutcomeRecord) -> None:
         with_holes = replace(
-            sample, decision_id=_RAW_HOLE, dur_us=_RAW_HOLE, prev=_HEX_HOLE, seq=_RAW_HOLE,
+            sample,
+            decision_id=_RAW_HOLE,
+            dur_us=_RAW_HOLE,
+            prev=_HEX_HOLE,
+            seq=_RAW_HOLE,
             ts=_RAW_HOLE,
-        )  # fmt: skip
+        )
         self._parts = _encode(with_holes).split(_HOLE)
 
     def fill(self, decision_id: str, dur_us: int, prev: str, seq: int, ts: int) -> bytes:
         """Return the record with these fields."""
         part = self._parts
-        return b"".join([
-            part[0], _encode(decision_id), part[1], _encode(dur_us), part[2], prev.encode(),
-            part[3], _encode(seq), part[4], _encode(ts), part[5],
-        ])  # fmt: skip
+        return b"".join(
+            [
+                part[0],
+                _encode(decision_id),
+                part[1],
+                _encode(dur_us),
+                part[2],
+                prev.encode(),
+                part[3],
+                _encode(seq),
+                part[4],
+                _encode(ts),
+                part[5],
+            ]
+        )

@@ -13,8 +13,12 @@ _NO_EPOCH = "EG101"
 # Until a process has its first lease and has read its files, these say only that it is not ready.
 _READING = frozenset({Reason.INTEGRITY_STALE.code, Reason.MODEL_DIGEST_MISMATCH.code})
 _NOT_READY = _READING | {
-    _NO_EPOCH, "EG102", "EG108", Reason.STARTING.code, Reason.CODE_DIGEST_MISMATCH.code,
-}  # fmt: skip
+    _NO_EPOCH,
+    "EG102",
+    "EG108",
+    Reason.STARTING.code,
+    Reason.CODE_DIGEST_MISMATCH.code,
+}
 
 
 @dataclass(slots=True)

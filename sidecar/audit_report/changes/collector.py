@@ -103,9 +103,11 @@ class Collector:
     """Reads the records of state changes. It needs no decisions and no outcomes."""
 
     def __init__(
-        self, period: Period, trust_documents: Sequence[AdoptedTrust] = (),
+        self,
+        period: Period,
+        trust_documents: Sequence[AdoptedTrust] = (),
         first_epoch_ms: int | None = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._period = period
         self._first_epoch_ms = first_epoch_ms
         self._services = Services()
@@ -267,10 +269,11 @@ class Collector:
         if began is not None and self._period.overlaps(began.at_ms, until_ms):
             first_ms = self._first_epoch_ms
             kind, text = closures.describe(
-                self._causes, self._startup,
+                self._causes,
+                self._startup,
                 opened_after_ms=until_ms - began.at_ms if has_opened and until_ms else None,
                 is_before_epochs=None if first_ms is None else began.at_ms < first_ms,
-            )  # fmt: skip
+            )
             self._store(msgspec.structs.replace(began, kind=kind, until_ms=until_ms, text=text))
 
     def _add_gap(self, record: StateChangeRecord) -> None:
@@ -311,9 +314,12 @@ class Collector:
             self._first_adoptions[version] = self._change("trust", record, text)
 
     def _change(
-        self, kind: Kind, record: StateChangeRecord, text: str,
+        self,
+        kind: Kind,
+        record: StateChangeRecord,
+        text: str,
         values: tuple[ChangedValue, ...] = (),
-    ) -> Change:  # fmt: skip
+    ) -> Change:
         place = RecordRef(self._log, record.seq)
         return Change(kind=kind, at_ms=record.ts, record=place, text=text, values=values)
 
@@ -391,9 +397,12 @@ class Collector:
                             f"it, {last.record.log}."
                         )
                         change = Change(
-                            kind=kind, at_ms=measured.at_ms, record=measured.record, text=text,
+                            kind=kind,
+                            at_ms=measured.at_ms,
+                            record=measured.record,
+                            text=text,
                             values=values,
-                        )  # fmt: skip
+                        )
                         is_judged = kind == "settings"
                         yield (
                             self._judged(change, last.setup, measured.setup)

@@ -19,7 +19,9 @@ def of_log(log: str, setup: Setup) -> Keeping:
     )
     budget = setup.get("spec.audit.diskBudget")
     return Keeping(
-        log=log, retention_ms=retention_ms, disk_budget=None if budget == "0" else budget,
+        log=log,
+        retention_ms=retention_ms,
+        disk_budget=None if budget == "0" else budget,
         prunes_when_full=setup.get("spec.audit.whenFull") == "prune",
         sinks=sinks if sinks or "spec.audit.sinks" in setup else None,
-    )  # fmt: skip
+    )

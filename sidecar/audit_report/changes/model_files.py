@@ -93,9 +93,13 @@ def _change(one: _Seen, service: str, approved: ApprovedModels | None) -> Change
         Looser.UNKNOWN: "",
     }
     return Change(
-        kind="model", at_ms=one.at_ms, record=one.record, logs=(one.record.log,),
+        kind="model",
+        at_ms=one.at_ms,
+        record=one.record,
+        logs=(one.record.log,),
         text=f"The model files {one.name} were replaced{by[review.looser]}.",
         values=(ChangedValue(name=f"model {one.name}", old=one.old, new=one.new),),
-        looser=review.looser.value, doubts=review.doubts,
+        looser=review.looser.value,
+        doubts=review.doubts,
         loosened=loosened,
-    )  # fmt: skip
+    )

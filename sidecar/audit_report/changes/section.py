@@ -9,9 +9,17 @@ from sidecar.policy.diff.findings import LooserWord
 
 # `wait` is the time between the start of a sidecar and the first opening of its gate.
 Kind = Literal[
-    "settings", "code", "model", "containment", "conflict", "gap", "restart", "prune", "trust",
+    "settings",
+    "code",
+    "model",
+    "containment",
+    "conflict",
+    "gap",
+    "restart",
+    "prune",
+    "trust",
     "wait",
-]  # fmt: skip
+]
 
 
 class ChangedValue(msgspec.Struct, frozen=True, kw_only=True):

@@ -12,10 +12,17 @@ SETTINGS_DIGEST = "digest of the settings"
 _SETTING = "spec."
 _CODE = "digest of the code"
 # Instances on one machine cannot share these settings, so a difference is no change.
-_PER_INSTANCE = frozenset({
-    "spec.state.dir", "spec.audit.dir", "spec.listen.inbound", "spec.listen.status",
-    "spec.listen.upstream", "spec.listen.authz.http", "spec.listen.authz.grpc",
-})  # fmt: skip
+_PER_INSTANCE = frozenset(
+    {
+        "spec.state.dir",
+        "spec.audit.dir",
+        "spec.listen.inbound",
+        "spec.listen.status",
+        "spec.listen.upstream",
+        "spec.listen.authz.http",
+        "spec.listen.authz.grpc",
+    }
+)
 
 
 def after(setup: Setup, record: StateChangeRecord) -> Setup:

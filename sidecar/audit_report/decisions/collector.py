@@ -123,10 +123,15 @@ def add_up(tallies: Sequence[Tally]) -> Counts:
     )
     observed = _by_reason(tally.observed for tally in tallies)
     return Counts(
-        requests=requests, permitted=permitted, denied=requests - permitted,
+        requests=requests,
+        permitted=permitted,
+        denied=requests - permitted,
         observed=sum(reason.count for reason in observed),
         only_counted=sum(tally.only_counted for tally in tallies),
-        completed=completed, cut=cut, failed=failed, late=late,
+        completed=completed,
+        cut=cut,
+        failed=failed,
+        late=late,
         without_outcome=permitted - completed - cut - failed - late,
         sent=sum(tally.sent for tally in tallies),
         delegated=sum(tally.delegated for tally in tallies),
@@ -135,7 +140,7 @@ def add_up(tallies: Sequence[Tally]) -> Counts:
         not_verified=sum(tally.not_verified for tally in tallies),
         denied_by_reason=_by_reason(tally.denied for tally in tallies),
         observed_by_reason=observed,
-    )  # fmt: skip
+    )
 
 
 def _by_reason(groups: Iterable[dict[str, ReasonTally]]) -> tuple[ReasonCount, ...]:
@@ -334,10 +339,14 @@ class Collector:
             ),
         )
         return Section(
-            total=total, epochs=tuple(epochs), models=tuple(models),
-            timeline=self._timeline.timeline(), first_late=self._first_late, model_files=files,
+            total=total,
+            epochs=tuple(epochs),
+            models=tuple(models),
+            timeline=self._timeline.timeline(),
+            first_late=self._first_late,
+            model_files=files,
             not_recorded=(*notes, *self._unknown(total), *NOT_RECORDED),
-        )  # fmt: skip
+        )
 
     def _judge_files(self, approved: ApprovedModels) -> ModelFiles:
         """Count the requests with files that no epoch had approved, also in each tally."""
@@ -361,9 +370,10 @@ class Collector:
         return ModelFiles(
             unapproved=sum(tally.unapproved for tally in self._tallies.values()),
             files={name: tuple(sorted(files[name])) for name in sorted(files)},
-            first_ms=min(times, default=None), cannot_tell=cannot_tell,
+            first_ms=min(times, default=None),
+            cannot_tell=cannot_tell,
             doubts=tuple(sorted(doubts)),
-        )  # fmt: skip
+        )
 
     def _unknown(self, total: Counts) -> list[str]:
         """Return sentences about what the records of these requests do not say."""
@@ -395,10 +405,18 @@ def _epoch_counts(epoch: EpochRef | None, tallies: list[Tally]) -> EpochCounts:
 
 def _model_counts(group: _Group, tally: Tally) -> ModelCounts:
     return ModelCounts(
-        requested_model=group.names.model, served_model=group.names.served,
-        requested_tool=group.names.tool, epoch=None if group.epoch is None else group.epoch.seq,
-        policy_sha256=group.policy, running_models=dict(group.running), permitted=tally.permitted,
+        requested_model=group.names.model,
+        served_model=group.names.served,
+        requested_tool=group.names.tool,
+        epoch=None if group.epoch is None else group.epoch.seq,
+        policy_sha256=group.policy,
+        running_models=dict(group.running),
+        permitted=tally.permitted,
         observed=sum(reason.count for reason in tally.observed.values()),
-        denied=tally.requests - tally.permitted, sent=tally.sent, first=tally.first,
-        not_verified=tally.not_verified, is_rest=group.is_rest, unapproved=tally.unapproved,
-    )  # fmt: skip
+        denied=tally.requests - tally.permitted,
+        sent=tally.sent,
+        first=tally.first,
+        not_verified=tally.not_verified,
+        is_rest=group.is_rest,
+        unapproved=tally.unapproved,
+    )

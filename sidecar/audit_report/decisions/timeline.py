@@ -8,9 +8,22 @@ PERMITTED, OBSERVED, DENIED = range(3)
 _S, _MINUTE, _HOUR = 1000, 60_000, 3_600_000
 # Each width is a multiple of the one before, so that buckets can be joined. Longer ones double.
 _WIDTHS_MS = (
-    100, 500, _S, 2 * _S, 10 * _S, 30 * _S, _MINUTE, 2 * _MINUTE, 10 * _MINUTE, 30 * _MINUTE,
-    _HOUR, 2 * _HOUR, 6 * _HOUR, 12 * _HOUR, 24 * _HOUR,
-)  # fmt: skip
+    100,
+    500,
+    _S,
+    2 * _S,
+    10 * _S,
+    30 * _S,
+    _MINUTE,
+    2 * _MINUTE,
+    10 * _MINUTE,
+    30 * _MINUTE,
+    _HOUR,
+    2 * _HOUR,
+    6 * _HOUR,
+    12 * _HOUR,
+    24 * _HOUR,
+)
 
 
 class TimelineCounter:

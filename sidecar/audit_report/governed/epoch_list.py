@@ -82,15 +82,19 @@ class EpochList:
         signed_by = one.signed_by
         is_of_sidecars = one.recorded_ms is None and (one.seen_ms or one.first_decision_ms)
         described = GovernedEpoch(
-            seq=one.seq, sha256=one.sha256,
+            seq=one.seq,
+            sha256=one.sha256,
             source="sidecars" if is_of_sidecars else "governance log",
-            from_ms=one.from_ms, until_ms=until_ms, first_decision_ms=one.first_decision_ms,
+            from_ms=one.from_ms,
+            until_ms=until_ms,
+            first_decision_ms=one.first_decision_ms,
             last_decision_ms=one.last_decision_ms,
-            signers=_signers(one), may_loosen=(_UNKNOWN_CONTENT,),
+            signers=_signers(one),
+            may_loosen=(_UNKNOWN_CONTENT,),
             threshold=None if signed_by is None else signed_by.threshold,
             keys=None if signed_by is None else signed_by.role_size,
             notes=tuple(self._list_notes(one, after)),
-        )  # fmt: skip
+        )
         return described if one.predicate is None else self._add_content(described, one.predicate)
 
     def _list_notes(self, one: KnownEpoch, after: KnownEpoch | None) -> Iterator[str]:
@@ -116,17 +120,22 @@ class EpochList:
         count = 0 if predicate.services is UNSET else predicate.services.count
         review = review_epoch(predicate, self._previous(predicate), find)
         return msgspec.structs.replace(
-            described, not_after_ms=predicate.not_after,
+            described,
+            not_after_ms=predicate.not_after,
             enforcement=enforcement.of_epoch(predicate, find),
             policy=self._document(predicate.policy.sha256),
             routes=self._document(predicate.routes.sha256),
             profile=self._document(predicate.profile.sha256),
-            models=dict(predicate.runtime.model_digests), scope=predicate.scope.services,
+            models=dict(predicate.runtime.model_digests),
+            scope=predicate.scope.services,
             entries=tuple(self._describe_entry(predicate, *item) for item in listed),
-            entries_left_out=count - len(listed), reason=predicate.reason or None,
-            looser=review.looser.value, loosened=_cut(review.loosened),
-            may_loosen=_cut(review.doubts), notes=tuple(notes),
-        )  # fmt: skip
+            entries_left_out=count - len(listed),
+            reason=predicate.reason or None,
+            looser=review.looser.value,
+            loosened=_cut(review.loosened),
+            may_loosen=_cut(review.doubts),
+            notes=tuple(notes),
+        )
 
     def _describe_entry(self, predicate: Predicate, service: str, entry: Entry) -> ServiceEntry:
         policy, routes, profile = (

@@ -67,11 +67,14 @@ class KnownEpochs:
         self._index_bytes = 0
         self.by_digest = {
             one.sha256: KnownEpoch(
-                one.number, one.sha256, None if one.body is None else one.body.predicate,
-                one.signed_by, one.recorded_ms,
+                one.number,
+                one.sha256,
+                None if one.body is None else one.body.predicate,
+                one.signed_by,
+                one.recorded_ms,
             )
             for one in governance.history.epochs
-        }  # fmt: skip
+        }
         self._count_max = len(self.by_digest) + RECORDED_MAX
         self.is_cut = False
 

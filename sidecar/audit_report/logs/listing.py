@@ -138,9 +138,14 @@ def _by_origin(entries: Sequence[ListedInstance]) -> dict[str, ListedLog]:
     for entry in sorted(entries, key=lambda entry: entry.last_report_ms):
         for log in entry.logs:
             head = Remembered(
-                SOURCE, "checkpoint", log.origin, log.size, bytes.fromhex(log.root),
-                seen_ms=log.seen_ms, current_ms=entry.last_report_ms,
-            )  # fmt: skip
+                SOURCE,
+                "checkpoint",
+                log.origin,
+                log.size,
+                bytes.fromhex(log.root),
+                seen_ms=log.seen_ms,
+                current_ms=entry.last_report_ms,
+            )
             keys, first_ms = [entry.log_key(log)], entry.first_report_ms
             heads = [head]
             if (known := logs.get(log.origin)) is not None:
@@ -149,7 +154,11 @@ def _by_origin(entries: Sequence[ListedInstance]) -> dict[str, ListedLog]:
                 if ((before := heads[-2]).size, before.digest) == (head.size, head.digest):
                     heads[-2:] = [replace(before, current_ms=head.current_ms)]
             logs[log.origin] = ListedLog(
-                entry.instance, entry.service, entry.version, tuple(dict.fromkeys(keys)),
-                Span(first_ms, entry.last_report_ms), tuple(heads),
-            )  # fmt: skip
+                entry.instance,
+                entry.service,
+                entry.version,
+                tuple(dict.fromkeys(keys)),
+                Span(first_ms, entry.last_report_ms),
+                tuple(heads),
+            )
     return logs

@@ -119,9 +119,13 @@ class LogReader:
         ]
         for copy, end in zip(log.copies, [*ends, _NEVER], strict=True):
             report = verifier.verify(
-                copy.folder, self.key, progress, partial(self._taker, end, on_record),
-                after_fault=partial(self._take_unverified, end, after_fault), sizes=sizes,
-            )  # fmt: skip
+                copy.folder,
+                self.key,
+                progress,
+                partial(self._taker, end, on_record),
+                after_fault=partial(self._take_unverified, end, after_fault),
+                sizes=sizes,
+            )
             if report.fault is not None:
                 report.fault.where = report.fault.where.replace(str(copy.folder), copy.shown)
             self.reports.append(report)

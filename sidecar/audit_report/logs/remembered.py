@@ -140,9 +140,14 @@ def _checkpoints(text: str, source: str, *, is_from_peer: bool = False) -> Itera
         except ProtocolError:
             continue
         yield Remembered(
-            source, "checkpoint", stated.origin, stated.size, stated.root, note[0].encode(),
+            source,
+            "checkpoint",
+            stated.origin,
+            stated.size,
+            stated.root,
+            note[0].encode(),
             is_from_peer=is_from_peer,
-        )  # fmt: skip
+        )
 
 
 def _proof(raw: bytes, source: str) -> Remembered:

@@ -12,11 +12,24 @@ KeySource = Literal["given", "list of instances", "folder of the log", "none"]
 Comparison = Literal["matches", "differs", "beyond the end", "pruned", "not signed", "no log"]
 FindingKind = Literal[
     # about one log
-    "damaged", "missing", "ends early", "contradicted", "two histories", "pruned", "unsigned",
-    "open end", "unlisted", "other key", "not counted", "remembered", "conflict",
+    "damaged",
+    "missing",
+    "ends early",
+    "contradicted",
+    "two histories",
+    "pruned",
+    "unsigned",
+    "open end",
+    "unlisted",
+    "other key",
+    "not counted",
+    "remembered",
+    "conflict",
     # about the lists of instances
-    "no list", "list fault", "not covered",
-]  # fmt: skip
+    "no list",
+    "list fault",
+    "not covered",
+]
 Meaning = Literal["changed", "cut", "pruned", "not handed over", "cannot tell", "remark"]
 
 LOGS_MAX = 10_000  # logs in a section; those with findings are kept first

@@ -50,18 +50,21 @@ def render(section: Section, numbers: LogNumbers) -> Html:
     return parts.section(
         5,
         element("p", "lead", f"The logs record {total if counts else 'none in the period'}."),
-        bool(counts) and [
+        bool(counts)
+        and [
             parts.explanation(_TERMS),
             parts.figures(*((n, kind, _TONES.get(kind, "plain")) for kind, n in counts.items())),
             parts.table(headings, section.changes, cells, not_stored=section.left_out),
         ],
         bool(section.earlier) and parts.heading("Weakened before the period, and not taken back"),
         parts.table(headings, section.earlier, cells),
-        bool(section.keeping) and [
-            parts.heading("How long the records are kept"), parts.explanation(_KEEPING),
+        bool(section.keeping)
+        and [
+            parts.heading("How long the records are kept"),
+            parts.explanation(_KEEPING),
             _keeping(section.keeping),
         ],
-    )  # fmt: skip
+    )
 
 
 def _tone(change: Change) -> Tone:

@@ -44,7 +44,8 @@ def render(
         3,
         element("p", "lead", lead),
         parts.explanation(_TERMS),
-        bool(total.requests) and [
+        bool(total.requests)
+        and [
             parts.figures(
                 (total.permitted, "permitted", "plain"),
                 (total.observed, "of them let through, only observed", "warning"),
@@ -58,8 +59,15 @@ def render(
             ),
             parts.heading("For each epoch"),
             parts.table(
-                ("Epoch", "#Permitted", "#Of them observed", "#Denied", "#Cut", "#Late",
-                 "#No subject"),
+                (
+                    "Epoch",
+                    "#Permitted",
+                    "#Of them observed",
+                    "#Denied",
+                    "#Cut",
+                    "#Late",
+                    "#No subject",
+                ),
                 section.epochs,
                 _epoch,
             ),
@@ -70,7 +78,7 @@ def render(
         ],
         bool(section.not_recorded) and parts.heading("What no count contains"),
         parts.bullets(section.not_recorded),
-    )  # fmt: skip
+    )
 
 
 def _details(section: Section, numbers: LogNumbers) -> list[tuple[int, Tone, str, Content]]:
@@ -79,24 +87,49 @@ def _details(section: Section, numbers: LogNumbers) -> list[tuple[int, Tone, str
         (total.completed, "plain", "completed", "Permitted, and the whole response was sent."),
         (total.cut, "plain", "cut", "Permitted, and then ended early by the gate or the client."),
         (total.failed, "plain", "failed", "Permitted, and then the service or the gate failed."),
-        (total.late, "warning", "late", [
-            "Permitted, but sent to the service after the lease had expired.",
-            late is not None and [" The first is in ", numbers.record(late), "."],
-        ]),
-        (total.without_outcome, "plain", "no outcome",
-         "Permitted, and still running or interrupted. The service may have received them."),
-        (total.without_subject, "plain", "no subject",
-         "The record does not say who asked, so a search for a person cannot find it."),
-        (total.not_verified, "warning", "not verified",
-         "No verified checkpoint covers the record. All counts include these requests."),
-    ]  # fmt: skip
+        (
+            total.late,
+            "warning",
+            "late",
+            [
+                "Permitted, but sent to the service after the lease had expired.",
+                late is not None and [" The first is in ", numbers.record(late), "."],
+            ],
+        ),
+        (
+            total.without_outcome,
+            "plain",
+            "no outcome",
+            "Permitted, and still running or interrupted. The service may have received them.",
+        ),
+        (
+            total.without_subject,
+            "plain",
+            "no subject",
+            "The record does not say who asked, so a search for a person cannot find it.",
+        ),
+        (
+            total.not_verified,
+            "warning",
+            "not verified",
+            "No verified checkpoint covers the record. All counts include these requests.",
+        ),
+    ]
     rare: list[tuple[int, Tone, str, Content]] = [
-        (total.only_counted, "warning", "only counted",
-         "Denied without a record of their own, because a log had no space for more denials."),
+        (
+            total.only_counted,
+            "warning",
+            "only counted",
+            "Denied without a record of their own, because a log had no space for more denials.",
+        ),
         (total.delegated, "plain", "delegated", "The gate decided, and another proxy forwarded."),
-        (total.test_requests, "plain", "tests",
-         "The client said that the request is a test. All counts include these requests."),
-    ]  # fmt: skip
+        (
+            total.test_requests,
+            "plain",
+            "tests",
+            "The client said that the request is a test. All counts include these requests.",
+        ),
+    ]
     return always + [row for row in rare if row[0]]
 
 
@@ -184,16 +217,18 @@ def _approval(files: ModelFiles) -> Content:
     served = words.plural(files.unapproved, "request was", "requests were")
     unknown = words.plural(files.cannot_tell, "permitted request")
     return [
-        bool(files.unapproved) and parts.paragraph(
+        bool(files.unapproved)
+        and parts.paragraph(
             parts.label("not approved", "warning"),
             f" {served} served with model files that no epoch had approved.",
         ),
-        bool(files.cannot_tell) and parts.paragraph(
+        bool(files.cannot_tell)
+        and parts.paragraph(
             parts.label("cannot tell", "open"),
             f" For {unknown}, it is not known whether the model files were approved, because "
             f"{words.listed(files.doubts, 5)}.",
         ),
-    ]  # fmt: skip
+    ]
 
 
 def _replay(replay: Replay) -> Content:

@@ -13,9 +13,14 @@ Tone = Literal["plain", "open", "warning", "fault"]
 ROWS_MAX = 300  # of one table, unless its section says otherwise; report.json has all rows
 DIGEST_DIGITS = 16
 TITLES = {
-    1: "Logs", 2: "What governed", 3: "Decisions", 4: "Stops", 5: "Changes and exceptions",
-    6: "What is not proved", 7: "Requirements",
-}  # fmt: skip
+    1: "Logs",
+    2: "What governed",
+    3: "Decisions",
+    4: "Stops",
+    5: "Changes and exceptions",
+    6: "What is not proved",
+    7: "Requirements",
+}
 VERDICT_TONES: dict[str, Tone] = {"complete": "plain", "not provable": "open"}
 
 _ONE_LINE_MAX = 16  # characters of a label
@@ -81,10 +86,16 @@ def facts(*rows: tuple[str, Content]) -> Html:
 
 def figures(*rows: tuple[int, str, Tone]) -> Html:
     """Return the main numbers of a section in large type. A tone applies unless the number is 0."""
-    return element("p", "figures", (
-        element("span", tone if value else None, plain_element("b", words.number(value)), " ", name)
-        for value, name, tone in rows
-    ))  # fmt: skip
+    return element(
+        "p",
+        "figures",
+        (
+            element(
+                "span", tone if value else None, plain_element("b", words.number(value)), " ", name
+            )
+            for value, name, tone in rows
+        ),
+    )
 
 
 def table(
@@ -114,10 +125,15 @@ def table(
 
     def row(item: T) -> Html:
         # A narrow screen shows each cell in a line of its own, after the heading in `data-name`.
-        return plain_element("tr", (
-            element("td", {"class": kind, "data-name": name}, cell and plain_element("div", cell))
-            for kind, name, cell in zip(kinds, names, cells(item), strict=True)
-        ))  # fmt: skip
+        return plain_element(
+            "tr",
+            (
+                element(
+                    "td", {"class": kind, "data-name": name}, cell and plain_element("div", cell)
+                )
+                for kind, name, cell in zip(kinds, names, cells(item), strict=True)
+            ),
+        )
 
     parts = (
         plain_element("thead", plain_element("tr", head)),
@@ -128,12 +144,17 @@ def table(
 
 def left_out(not_shown: int, not_stored: int) -> Content:
     """Say how many entries only report.json has, and how many it leaves out too."""
-    sentences = joined([
-        not_shown > 0 and f"{words.plural(not_shown, 'further entry is', 'further entries are')} "
-        "in report.json.",
-        not_stored > 0 and f"{words.plural(not_stored, 'further entry is', 'further entries are')} "
-        "counted, but not listed. A report about a shorter period lists them.",
-    ], " ")  # fmt: skip
+    sentences = joined(
+        [
+            not_shown > 0
+            and f"{words.plural(not_shown, 'further entry is', 'further entries are')} "
+            "in report.json.",
+            not_stored > 0
+            and f"{words.plural(not_stored, 'further entry is', 'further entries are')} "
+            "counted, but not listed. A report about a shorter period lists them.",
+        ],
+        " ",
+    )
     return bool(sentences) and element("p", "left-out", sentences)
 
 

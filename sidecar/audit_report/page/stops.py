@@ -51,12 +51,15 @@ def _stop(stop: Stop, numbers: LogNumbers) -> Html:
         "in force at the end of the period" if stop.state == "in force" else stop.state,
         "warning" if stop.state == "in force" else "plain",
     )
-    passed = joined([
-        f"{counts.passed_before:,} after the signing, before the gate had the order",
-        bool(counts.maybe_passed_before)
-        and f"{counts.maybe_passed_before:,} more in that time, whose scope is not recorded",
-        [parts.count(counts.passed_during, "fault"), " while the gate had the order"],
-    ], "; ")  # fmt: skip
+    passed = joined(
+        [
+            f"{counts.passed_before:,} after the signing, before the gate had the order",
+            bool(counts.maybe_passed_before)
+            and f"{counts.maybe_passed_before:,} more in that time, whose scope is not recorded",
+            [parts.count(counts.passed_during, "fault"), " while the gate had the order"],
+        ],
+        "; ",
+    )
     shared = f" ({counts.shared:,} of these also count for another stop)" if counts.shared else ""
     stops_requests = stop.kind != "drill"
     # If rows are left out, those with a fault, without an answer, or with a long delay remain.

@@ -32,10 +32,13 @@ _PATTERNS = Html(
     "</defs></svg>"
 )
 _LEGEND = {
-    "permitted": "permitted requests, or an intact log", "observed": "observe mode",
-    "denied": "denied requests", "stop": "halt or quarantine",
-    "fault": "log that is missing, damaged or incomplete", "open": "not provable, or not known",
-}  # fmt: skip
+    "permitted": "permitted requests, or an intact log",
+    "observed": "observe mode",
+    "denied": "denied requests",
+    "stop": "halt or quarantine",
+    "fault": "log that is missing, damaged or incomplete",
+    "open": "not provable, or not known",
+}
 
 _Span = tuple[int, int | None]  # None if it has not ended
 
@@ -90,10 +93,13 @@ def render(report: Report, numbers: LogNumbers) -> Content:
         plain_element("h2", "Time line"),
         parts.paragraph(
             "The figure shows the part of the period with activity, from ",
-            parts.time(axis.start_ms), " to ", parts.time(axis.end_ms), " UTC.",
+            parts.time(axis.start_ms),
+            " to ",
+            parts.time(axis.end_ms),
+            " UTC.",
         ),
         plain_element("figure", _PATTERNS, rows, element("ul", "legend", legend)),
-    )  # fmt: skip
+    )
 
 
 def _axis(report: Report) -> _Axis | None:

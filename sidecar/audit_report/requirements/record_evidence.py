@@ -157,11 +157,19 @@ def of_decisions(decisions: Decisions) -> Iterator[Evidence]:
     for count, items, text, record in (
         (total.without_outcome, "8.7", "No outcome is recorded for {}.", None),
         (total.only_counted, "6.6", "Only the reason is recorded for the denial of {}.", None),
-        (total.late, "1.1", "The lease expired before {} reached the service.",
-         decisions.first_late),
-        (total.observed, "4.9", "Observe mode let {} through.",
-         next((reason.first for reason in total.observed_by_reason), None)),
-    ):  # fmt: skip
+        (
+            total.late,
+            "1.1",
+            "The lease expired before {} reached the service.",
+            decisions.first_late,
+        ),
+        (
+            total.observed,
+            "4.9",
+            "Observe mode let {} through.",
+            next((reason.first for reason in total.observed_by_reason), None),
+        ),
+    ):
         if count:
             records = () if record is None else (record,)
             yield Evidence(items, "limits", text.format(counted(count, "request")), records)

@@ -46,9 +46,12 @@ _NO_FAULTS = (
 
 
 def section(
-    evidence: Iterable[Evidence], conformance: Results | None, logs: Logs,
-    epochs: Sequence[GovernedEpoch], predicates: Mapping[str, Predicate],
-) -> Requirements:  # fmt: skip
+    evidence: Iterable[Evidence],
+    conformance: Results | None,
+    logs: Logs,
+    epochs: Sequence[GovernedEpoch],
+    predicates: Mapping[str, Predicate],
+) -> Requirements:
     """Return section 7.
 
     Args:
@@ -140,10 +143,14 @@ def _row(
     else:
         result = PART if has_passed or "shows" in effects else NOT_TESTED
     return Requirement(
-        id=item.id, chapter=SECTIONS[item.section], words=item.words, mechanism=item.mechanism,
-        result=result, evidence=tuple(sentences) or (_NOTHING,),
+        id=item.id,
+        chapter=SECTIONS[item.section],
+        words=item.words,
+        mechanism=item.mechanism,
+        result=result,
+        evidence=tuple(sentences) or (_NOTHING,),
         records=tuple(dict.fromkeys(record for one in evidence for record in one.records)),
-    )  # fmt: skip
+    )
 
 
 def _ran_completely(checked: ItemResult | None) -> bool:

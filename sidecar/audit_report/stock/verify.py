@@ -587,9 +587,12 @@ def main() -> int:
         say(UNCHECKED, "whether trust.json is the document of the fleet; use --trust")
     is_about_person = bool(audit.request["subject"])
     for check in (
-        audit.check_signed, audit.check_governance_logs, audit.check_lists,
-        audit.check_proofs if is_about_person else audit.check_logs, audit.compare,
-    ):  # fmt: skip
+        audit.check_signed,
+        audit.check_governance_logs,
+        audit.check_lists,
+        audit.check_proofs if is_about_person else audit.check_logs,
+        audit.compare,
+    ):
         with checking("report.json"):
             check()
     numbers = ", ".join(f"{results[result]} {result}" for result in (FAILED, UNCHECKED, OK))

@@ -114,9 +114,13 @@ class Catalog:
         self._compacted: dict[str, Order] = {}  # ID -> the first valid compaction that lists it
 
     def add_signed(
-        self, order: halt.Order, signed_by: SignedBy | None, recorded_at: int | None = None, *,
+        self,
+        order: halt.Order,
+        signed_by: SignedBy | None,
+        recorded_at: int | None = None,
+        *,
         is_void: bool = False,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Add a signed order.
 
         Args:
@@ -127,9 +131,15 @@ class Catalog:
         """
         body = order.body
         described = Order(
-            body.halt_id, order.sha256, body.issued_at, body.reason, body.requested_by, signed_by,
-            recorded_at, is_void and body.action == "clear",
-        )  # fmt: skip
+            body.halt_id,
+            order.sha256,
+            body.issued_at,
+            body.reason,
+            body.requested_by,
+            signed_by,
+            recorded_at,
+            is_void and body.action == "clear",
+        )
         if body.compaction is UNSET:
             self._add(described, body.scope, body.clears)
         elif not is_void:
@@ -139,9 +149,14 @@ class Catalog:
     def add_recorded(self, order: RecordedOrder, recorded_at: int | None = None) -> None:
         """Add an order of which only a record is known, and no signature."""
         described = Order(
-            order.id, order.sha256, order.issued_at, order.reason, order.requested_by,
-            signed_by=None, recorded_at=recorded_at,
-        )  # fmt: skip
+            order.id,
+            order.sha256,
+            order.issued_at,
+            order.reason,
+            order.requested_by,
+            signed_by=None,
+            recorded_at=recorded_at,
+        )
         self._add(described, order.scope, order.clears)
 
     def add_conflict(self, evidence: str, instance: str, at: int) -> KnownStop:

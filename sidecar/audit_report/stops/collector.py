@@ -84,10 +84,17 @@ class StopCollector:
         listed = sorted(sorted(effects, key=_rank)[:EFFECTS_MAX], key=lambda effect: effect.log)
         clears = sorted(stop.clears.values(), key=lambda order: (order.issued_at, order.id))
         return Stop(
-            stop.id, stop.kind, "" if stop.scope is None else str(stop.scope), self._state(stop),
-            stop.began_at, stop.halt, tuple(clears), tuple(listed), len(effects) - len(listed),
+            stop.id,
+            stop.kind,
+            "" if stop.scope is None else str(stop.scope),
+            self._state(stop),
+            stop.began_at,
+            stop.halt,
+            tuple(clears),
+            tuple(listed),
+            len(effects) - len(listed),
             Counts(*sums),
-        )  # fmt: skip
+        )
 
     def _state(self, stop: KnownStop) -> State:
         clears = (clear for clear in stop.clears.values() if not clear.is_void)

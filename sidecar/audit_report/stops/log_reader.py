@@ -108,9 +108,14 @@ class Progress:
             "More requests may have passed before the effect." if self.is_incomplete else "",
         ]
         return Effect(
-            log, self.obeyed, delay_ms, self.cleared, self.resumed, Counts(**self.counts),
+            log,
+            self.obeyed,
+            delay_ms,
+            self.cleared,
+            self.resumed,
+            Counts(**self.counts),
             " ".join(filter(None, notes)),
-        )  # fmt: skip
+        )
 
     def _source_note(self, *, is_worker: bool) -> str:
         if self.has_record:

@@ -91,18 +91,24 @@ def build(folder: Path, request: Request, governance: Governance, progress: Prog
     report = Report(
         summary=summary.heading(request, governance, search.logs),
         subject=Section(
-            digest=" ".join(request.subject), searched_requests=search.requests,
+            digest=" ".join(request.subject),
+            searched_requests=search.requests,
             without_subject=search.without_subject,
             requests=tuple(sorted(requests, key=lambda one: one.at_ms)),
         ),
-        logs=search.logs, governed=epochs,
+        logs=search.logs,
+        governed=epochs,
         decisions=of_decisions.section((*search.uncounted, _NO_MODEL_DIGESTS)),
-        stops=None, changes=None, requirements=None,
+        stops=None,
+        changes=None,
+        requirements=None,
         not_proved=(
-            ONLY_PROOFS, *search.limits, *not_proved.of_sections(governance, epochs),
+            ONLY_PROOFS,
+            *search.limits,
+            *not_proved.of_sections(governance, epochs),
             *not_proved.ALWAYS,
         ),
-    )  # fmt: skip
+    )
     return summary.concluded(report, governance)
 
 
@@ -161,15 +167,22 @@ def _request(decision: DecisionRecord, entry: _Entry, ended: _Entry | None) -> S
         # Its HTTP status of 200 would look like a success.
         end, status = _ENDS["error"] if outcome.outcome == "permit" else end, None
     return SubjectRequest(
-        at_ms=decision.ts, record=RecordRef(entry.log, decision.seq),
-        decision_id=decision.decision_id, method=decision.method, path=decision.path,
+        at_ms=decision.ts,
+        record=RecordRef(entry.log, decision.seq),
+        decision_id=decision.decision_id,
+        method=decision.method,
+        path=decision.path,
         requested_model=annotations.get(MODEL_ANNOTATION),
         served_model=annotations.get(SERVED_MODEL_ANNOTATION),
         requested_tool=annotations.get(TOOL_ANNOTATION),
         epoch=None if decision.epoch is None else decision.epoch.seq,
-        policy_sha256=decision.policy_sha, rule=decision.rule, decision=word,
-        reason=decision.reason or (None if outcome is None else outcome.reason), end=end,
+        policy_sha256=decision.policy_sha,
+        rule=decision.rule,
+        decision=word,
+        reason=decision.reason or (None if outcome is None else outcome.reason),
+        end=end,
         status=status,
         proofs=tuple(one.file for one in entries if one.file.endswith(PROVED)),
-        is_proved=not problem, problem=problem,
-    )  # fmt: skip
+        is_proved=not problem,
+        problem=problem,
+    )

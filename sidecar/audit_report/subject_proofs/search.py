@@ -91,9 +91,12 @@ def replace_logs_with_proofs(folder: Path, request: Request, progress: Progress)
     """
     period, digests = request.period, [digest.parse(text) for text in request.subject]
     checker = Collector(
-        stored.log_folders_in(folder), period, stored.load_governance(folder, period, progress),
-        remembered=stored.read_remembered(folder), base=folder,
-    )  # fmt: skip
+        stored.log_folders_in(folder),
+        period,
+        stored.load_governance(folder, period, progress),
+        remembered=stored.read_remembered(folder),
+        base=folder,
+    )
     by_name = {log.name: log for log in checker.logs}
     finder = _Finder(frozenset(one.value for one in digests), period)
     verified, intact = {}, []
@@ -117,10 +120,13 @@ def replace_logs_with_proofs(folder: Path, request: Request, progress: Progress)
     unchecked = _check_keys(intact, digests, period, folder, progress)
     logs = checker.section()
     search = Search(
-        logs=logs, requests=finder.requests, without_subject=finder.without_subject,
-        found=finder.found, limits=(*unchecked, *not_proved.of_logs(logs, verified)),
+        logs=logs,
+        requests=finder.requests,
+        without_subject=finder.without_subject,
+        found=finder.found,
+        limits=(*unchecked, *not_proved.of_logs(logs, verified)),
         uncounted=tuple(not_proved.uncounted(logs, verified)),
-    )  # fmt: skip
+    )
     (folder / layout.SEARCH).write_bytes(stored.json_bytes(search))
     for name in (layout.LOGS, layout.REMEMBERED):  # a remembered proof contains a record
         if (folder / name).exists():
@@ -138,9 +144,12 @@ def _is_readable(log: Path) -> bool:
 
 
 def _check_keys(
-    logs: Sequence[Path], digests: Sequence[digest.KeyedDigest], period: Period, folder: Path,
+    logs: Sequence[Path],
+    digests: Sequence[digest.KeyedDigest],
+    period: Period,
+    folder: Path,
     progress: Progress,
-) -> list[Limit]:  # fmt: skip
+) -> list[Limit]:
     try:
         result = key_check.check(
             logs,
@@ -166,9 +175,8 @@ def _check_keys(
 
 
 def _write_proofs(
-    to: Path, log: LogCopies, main: LogCopies, key: NoteKey | None,
-    records: Sequence[RequestRecord],
-) -> None:  # fmt: skip
+    to: Path, log: LogCopies, main: LogCopies, key: NoteKey | None, records: Sequence[RequestRecord]
+) -> None:
     to.mkdir(parents=True)
     lines = {record.seq: canonical.dump(record) for record in records}
     proofs: dict[int, prover.ProvedRecord] = {}

@@ -22,9 +22,12 @@ class SubtreeRoots:
     """
 
     def __init__(
-        self, start: LogStart, lines: Iterable[bytes], indexes: Collection[int],
+        self,
+        start: LogStart,
+        lines: Iterable[bytes],
+        indexes: Collection[int],
         sizes: Collection[int],
-    ) -> None:  # fmt: skip
+    ) -> None:
         levels = range(max(sizes, default=0).bit_length())
         wanted = {run for size in sizes for run in perfect_runs((0, size))}
         for index in indexes:

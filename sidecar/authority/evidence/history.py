@@ -217,9 +217,13 @@ class _Builder:
         return _approve(self._chain[-1:], roles, self._raws[sha256], signed_ms) is not None
 
     def _signed(
-        self, kind: str, number: int, sha256: str, body: T | None,
+        self,
+        kind: str,
+        number: int,
+        sha256: str,
+        body: T | None,
         approved: tuple[Approval, bytes] | None,
-    ) -> Signed[T]:  # fmt: skip
+    ) -> Signed[T]:
         approval, raw = approved or (None, next(iter(self._raws.get(sha256, ())), None))
         record = self._records.get(sha256)
         recorded_ms, detail = (None, {}) if record is None else (record.ts, record.detail)

@@ -103,9 +103,12 @@ class Instances:
 
 
 def verify(
-    chains: Iterable[Sequence[Path]], domain: str, keys: Mapping[KeyId, PublicKey],
-    period: PeriodLike, revoked: Mapping[KeyId, PublicKey] | None = None,
-) -> Instances:  # fmt: skip
+    chains: Iterable[Sequence[Path]],
+    domain: str,
+    keys: Mapping[KeyId, PublicKey],
+    period: PeriodLike,
+    revoked: Mapping[KeyId, PublicKey] | None = None,
+) -> Instances:
     """Verify the lists of the days in and next to a period.
 
     Args:
@@ -138,9 +141,12 @@ class _Reader:
     """Verifies the lists of one authority."""
 
     def __init__(
-        self, files: Sequence[Path], domain: str, keys: Mapping[KeyId, PublicKey],
+        self,
+        files: Sequence[Path],
+        domain: str,
+        keys: Mapping[KeyId, PublicKey],
         revoked: Mapping[KeyId, PublicKey],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.files, self._domain, self._keys, self._revoked = files, domain, keys, revoked
         self._confirmed: set[str] | None = None
 
@@ -176,8 +182,11 @@ def _read_chain(reader: _Reader, period: PeriodLike) -> Iterator[DayList | ListF
     files = reader.files
     days, digests = {file.stem for file in files}, {}
     near = [at for at, file in enumerate(files) if _touches(period, file.stem, MARGIN_MS)]
-    later = [at for at, file in enumerate(files) if period.until_ms is not None
-             and day_list.start_of(file.stem) >= period.until_ms]  # fmt: skip
+    later = [
+        at
+        for at, file in enumerate(files)
+        if period.until_ms is not None and day_list.start_of(file.stem) >= period.until_ms
+    ]
     # The first list after the period names the last one in it.
     for file in (files[at] for at in sorted({*near, *later[:1]})):
         try:

@@ -19,10 +19,14 @@ from sidecar.runtime.telemetry.diagnosis.problems import (
 CONSEQUENCES = frozenset(
     reason.code
     for reason in (
-        Reason.NOT_SYNCED, Reason.LEASE_EXPIRED, Reason.BEAT_STALE, Reason.NONCE_MISSING,
-        Reason.QUORUM_LOST, Reason.STARTING,
+        Reason.NOT_SYNCED,
+        Reason.LEASE_EXPIRED,
+        Reason.BEAT_STALE,
+        Reason.NONCE_MISSING,
+        Reason.QUORUM_LOST,
+        Reason.STARTING,
     )
-)  # fmt: skip
+)
 
 
 def list_problems(instances: Sequence[Instance], watch: AuthorityWatch) -> list[str]:

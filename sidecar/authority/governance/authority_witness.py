@@ -27,9 +27,13 @@ def open_witness(
     folder = config.state_dir / witness_server.FOLDER
     try:
         return WitnessServer(
-            folder, key, trust.domain, partial(_find_key, driver), clock.now,
+            folder,
+            key,
+            trust.domain,
+            partial(_find_key, driver),
+            clock.now,
             partial(log.complain, "witness"),
-        )  # fmt: skip
+        )
     except OSError as error:
         raise StartError(
             f"witness: {folder}: {system_message(error)}; check spec.state.dir"

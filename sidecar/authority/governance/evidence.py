@@ -31,9 +31,13 @@ class EvidenceKeeper:
     """
 
     def __init__(
-        self, state_dir: Path, driver: IssuerDriver, peers: Sequence[PeerLike],
-        log_key: KeyFile | None, log: Log,
-    ) -> None:  # fmt: skip
+        self,
+        state_dir: Path,
+        driver: IssuerDriver,
+        peers: Sequence[PeerLike],
+        log_key: KeyFile | None,
+        log: Log,
+    ) -> None:
         def known_keys() -> dict[KeyId, PublicKey]:
             stored = GovernanceFolder(state_dir).envelopes()
             return trust_chain.log_keys(trust_chain.follow(driver.trust, stored)[0])

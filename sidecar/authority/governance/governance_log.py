@@ -83,9 +83,14 @@ class GovernanceLog:
         # Each flush writes a checkpoint, because entries are rare and a beat waits for them.
         periods = sections.Audit(folder, sync_period_ms=SYNC_MS, checkpoint_period_ms=0)
         self._sequencer = Sequencer(
-            self._journal, key, origin, periods,
-            clock=clock.now, place_hold=self._on_hold, lift_hold=_ignore_lifted_hold,
-        )  # fmt: skip
+            self._journal,
+            key,
+            origin,
+            periods,
+            clock=clock.now,
+            place_hold=self._on_hold,
+            lift_hold=_ignore_lifted_hold,
+        )
         self._sequencer.on_checkpoint = self._on_checkpoint
 
     @property

@@ -27,9 +27,14 @@ LIFETIME_MS = 900_000  # of the figures on the peers
 SECTOR_BYTES = 512  # the unit of st_blocks
 # The state folder may contain other things too, for example if it is the working directory.
 _GROWING = (
-    f"{folder.LOG}*", folder.SIGNED, folder.BLOBS, folder.HISTORY, folder.KEPT, day_list.FOLDER,
+    f"{folder.LOG}*",
+    folder.SIGNED,
+    folder.BLOBS,
+    folder.HISTORY,
+    folder.KEPT,
+    day_list.FOLDER,
     witness_server.FOLDER,
-)  # fmt: skip
+)
 _HASHES = (redis_keys.proofs_key, redis_keys.leaves_key, redis_keys.index_key)
 
 
@@ -62,10 +67,15 @@ class GrowthWatch:
         trust, key_id = self._issuer()
         own = await asyncio.to_thread(measure_folder, self._state_dir, key_id[:16])
         commands: list[WriteCommand] = [
-            ("SET", peer_usage.state_key(trust.domain, key_id, one.limit), f"{one.used}/{one.most}",
-             "PX", str(LIFETIME_MS))
+            (
+                "SET",
+                peer_usage.state_key(trust.domain, key_id, one.limit),
+                f"{one.used}/{one.most}",
+                "PX",
+                str(LIFETIME_MS),
+            )
             for one in own
-        ]  # fmt: skip
+        ]
         if left := [name(trust.domain, key) for key in sorted(trust.revoked) for name in _HASHES]:
             commands.append(("DEL", *left))
         try:

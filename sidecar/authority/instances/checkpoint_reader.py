@@ -154,7 +154,10 @@ def _verify(
 def _open(raw: bytes, origin: str, public: PublicKey, now_ms: int) -> ListedLog:
     signed = checkpoint.parse(note.open_note(raw, {origin: NoteKey(origin, public)}))
     fields: dict[str, canonical.Json] = {
-        "origin": signed.origin, "size": signed.size, "root": signed.root.hex(), "seen_ms": now_ms,
-    }  # fmt: skip
+        "origin": signed.origin,
+        "size": signed.size,
+        "root": signed.root.hex(),
+        "seen_ms": now_ms,
+    }
     # A size that JSON cannot hold would make the whole list unreadable.
     return canonical.convert(fields, ListedLog)

@@ -82,9 +82,15 @@ class InstanceKeeper:
     """
 
     def __init__(
-        self, folder: ListFolder, driver: DriverLike, peers: Sequence[PeerLike], keys: Keys,
-        *, clock: Clock, complain: Callable[[OSError], None],
-    ) -> None:  # fmt: skip
+        self,
+        folder: ListFolder,
+        driver: DriverLike,
+        peers: Sequence[PeerLike],
+        keys: Keys,
+        *,
+        clock: Clock,
+        complain: Callable[[OSError], None],
+    ) -> None:
         self._folder, self._driver, self._peers, self._keys = folder, driver, peers, keys
         self._clock, self._complain = clock, complain
         self._tracker = DayTracker(driver.trust.domain, day_list.day_of(clock().wall))

@@ -162,17 +162,26 @@ class DayTracker:
         """Return the list as it is signed."""
         instances = tuple(
             ListedInstance(
-                instance=name, service=one.service, public=one.public, version=one.version,
-                first_report_ms=one.first_ms, last_report_ms=one.last_ms,
+                instance=name,
+                service=one.service,
+                public=one.public,
+                version=one.version,
+                first_report_ms=one.first_ms,
+                last_report_ms=one.last_ms,
                 logs=tuple(one.logs.values()),
             )
             for name, one in self._entries.items()
-        )  # fmt: skip
+        )
         covered = tuple(Span(since_ms=a, until_ms=b) for a, b in sorted(self._spans.items()))
         return DayList(
-            type=day_list.TYPE, domain=self.domain, day=self.day, previous=previous,
-            covered=covered, instances=instances, surplus=self.surplus,
-        )  # fmt: skip
+            type=day_list.TYPE,
+            domain=self.domain,
+            day=self.day,
+            previous=previous,
+            covered=covered,
+            instances=instances,
+            surplus=self.surplus,
+        )
 
     def _remove_newest_beyond_limit(self, stored: set[str]) -> None:
         for name in [name for name in reversed(self._entries) if name not in stored]:

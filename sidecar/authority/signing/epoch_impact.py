@@ -144,9 +144,13 @@ def _scope_denials(plan: EpochPlan, rules: Policy, member: Member) -> Iterator[D
     for reason, what, value, names in (
         (Reason.SERVICE_NOT_AUTHORIZED, "epoch is for service", report.service, plan.services),
         (Reason.REGION_NOT_AUTHORIZED, "epoch is for region", report.region, plan.regions),
-        (Reason.REGION_NOT_AUTHORIZED, "policy is for region", report.region,
-         _budget_names(rules, "regions")),
-    ):  # fmt: skip
+        (
+            Reason.REGION_NOT_AUTHORIZED,
+            "policy is for region",
+            report.region,
+            _budget_names(rules, "regions"),
+        ),
+    ):
         if names and value not in names:
             yield Denial(reason, f"the {what} {', '.join(names)}, not {value}")
     if plan.instances and member.key_id not in plan.instances:
@@ -202,9 +206,13 @@ def _requirements(plan: EpochPlan, rules: Policy, fleet: ReportingFleet) -> Iter
     beats = f"beats come every {fleet.interval_ms} ms"
     for name, limit_ms, least_ms, why in (
         ("--max-unacked", plan.max_unacked_ms, fleet.interval_ms, beats),
-        ("budgets.maxAge", _budget_ms(rules, "max_age_ms"), 2 * fleet.interval_ms + fleet.skew_ms,
-         f"{beats} and clocks may differ by {fleet.skew_ms} ms"),
-    ):  # fmt: skip
+        (
+            "budgets.maxAge",
+            _budget_ms(rules, "max_age_ms"),
+            2 * fleet.interval_ms + fleet.skew_ms,
+            f"{beats} and clocks may differ by {fleet.skew_ms} ms",
+        ),
+    ):
         if 0 < limit_ms <= least_ms:
             yield f"{name} is {limit_ms} ms, but {why}, so leases could end without a fault"
     budget_ms = _budget_ms(rules, "max_audit_lag_ms")

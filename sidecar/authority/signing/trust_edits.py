@@ -43,12 +43,15 @@ def add_keys(
             raise CeremonyError(f"key {key_id[:16]} already has role {role.value}")
     described = {
         key_id: Key(
-            keytype="ed25519", scheme="ed25519", public=key.hex(), not_after=not_after,
+            keytype="ed25519",
+            scheme="ed25519",
+            public=key.hex(),
+            not_after=not_after,
             holder=body.keys[key_id].holder if key_id in body.keys else UNSET,
         )
         for key_id, key in added.items()
         if key_id not in body.keys or not_after is not None
-    }  # fmt: skip
+    }
     body = msgspec.structs.replace(body, keys={**body.keys, **described})
     return _replace_role(body, role, keyids=(*current.keyids, *added))
 

@@ -77,8 +77,14 @@ audit.add_command(_prove, "prove")
 
 @audit.command("tail", epilog="\b\nExample:\n  epochgate audit tail AUDIT_FOLDER -n 50")
 @click.argument("folder", type=EXISTING_FOLDER)
-@click.option("-n", "count", type=click.IntRange(0, 1_000_000), default=20, show_default=True,
-              help="Number of records to print.")  # fmt: skip
+@click.option(
+    "-n",
+    "count",
+    type=click.IntRange(0, 1_000_000),
+    default=20,
+    show_default=True,
+    help="Number of records to print.",
+)
 @click.option(
     "-f", "follow", is_flag=True, help="Keep running, and print new records as they are written."
 )

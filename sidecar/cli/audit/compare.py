@@ -81,12 +81,18 @@ def compare(
     is_changed = any(reason.kind in _CHANGED for reason in section.reasons)
     word = "failed" if is_changed else "different" if result.differs else "same"
     if output == "json":
-        terminal.print_json({
-            "result": word, "ids": listed.count, "repeated": listed.repeated,
-            "lines_without_id": listed.lines_without,
-            "line_numbers_without_id": listed.numbers_without, **msgspec.to_builtins(result),
-            "verdict": section.verdict, "completeness": msgspec.to_builtins(section),
-        })  # fmt: skip
+        terminal.print_json(
+            {
+                "result": word,
+                "ids": listed.count,
+                "repeated": listed.repeated,
+                "lines_without_id": listed.lines_without,
+                "line_numbers_without_id": listed.numbers_without,
+                **msgspec.to_builtins(result),
+                "verdict": section.verdict,
+                "completeness": msgspec.to_builtins(section),
+            }
+        )
     else:
         _print_comparison(word, listed, result, section)
     statuses = {"failed": VERIFICATION_FAILED, "different": DIFFERENT}

@@ -13,9 +13,11 @@ LOGS_NAMED = 5
 
 
 def describe(
-    logs: Sequence[Path], wanted: RecordFilter, moment: int | str | None,
+    logs: Sequence[Path],
+    wanted: RecordFilter,
+    moment: int | str | None,
     typed: Mapping[str, object],
-) -> Iterator[str]:  # fmt: skip
+) -> Iterator[str]:
     """Yield lines about a search.
 
     Args:
@@ -69,12 +71,18 @@ def _of_fields(wanted: RecordFilter, moment: int | str | None) -> Iterator[str]:
         if words:
             yield f"the {what} is {' or '.join(sorted(words))}"
     values = {
-        "decision": wanted.decision, "reason": wanted.reason, "name of the route": wanted.route,
-        "trace ID": wanted.trace, "decision ID": wanted.request,
-        "decision ID of the parent": wanted.parent, "kind of order": wanted.action,
-        "ID of the order": wanted.order, "requested or served model": wanted.model,
-        "tool": wanted.tool, "name in the client's certificate": wanted.caller,
-    }  # fmt: skip
+        "decision": wanted.decision,
+        "reason": wanted.reason,
+        "name of the route": wanted.route,
+        "trace ID": wanted.trace,
+        "decision ID": wanted.request,
+        "decision ID of the parent": wanted.parent,
+        "kind of order": wanted.action,
+        "ID of the order": wanted.order,
+        "requested or served model": wanted.model,
+        "tool": wanted.tool,
+        "name in the client's certificate": wanted.caller,
+    }
     yield from (f"the {what} is {value!r}" for what, value in values.items() if value is not None)
     if wanted.is_observed is not None:
         yield f"the request was {'' if wanted.is_observed else 'not '}let through by observe mode"

@@ -67,14 +67,24 @@ class _Log:
 @click.option(
     "--config", "config_file", type=FILE, required=True, help="Configuration file of the sidecar."
 )
-@click.option("--archive", "to", type=click.Path(file_okay=False, path_type=Path),
-              help="Folder that gets a copy of each log first. Use the same folder again to add "
-                   "newer records.")  # fmt: skip
+@click.option(
+    "--archive",
+    "to",
+    type=click.Path(file_okay=False, path_type=Path),
+    help="Folder that gets a copy of each log first. Use the same folder again to add "
+    "newer records.",
+)
 @click.option(
     "--discard", is_flag=True, help="Make no copy, because you have one or do not need the records."
 )
-@click.option("--timeout", "timeout_ms", type=DURATION, default="30s", show_default=True,
-              help="Maximum time to wait for the sidecar.")  # fmt: skip
+@click.option(
+    "--timeout",
+    "timeout_ms",
+    type=DURATION,
+    default="30s",
+    show_default=True,
+    help="Maximum time to wait for the sidecar.",
+)
 @questions.YES
 @text_output_option
 def prune(
@@ -172,10 +182,14 @@ def _print_logs(logs: list[_Log], output: str) -> None:
     rows = []
     for log in logs:
         count = log_start.read(log.folder).pruned - log.pruned_before
-        rows.append({
-            "folder": str(log.folder), "archive": log.archive and str(log.archive),
-            "deleted_records": count, "done": log.is_done,
-        })  # fmt: skip
+        rows.append(
+            {
+                "folder": str(log.folder),
+                "archive": log.archive and str(log.archive),
+                "deleted_records": count,
+                "done": log.is_done,
+            }
+        )
         if output == "json":
             continue
         if not log.first_kept:

@@ -39,8 +39,13 @@ Examples:
 
 @click.command(epilog=QUERY_EXAMPLES)
 @search_options
-@click.option("-n", "--limit", type=click.IntRange(1), show_default="no limit",
-              help="Maximum number of records to print.")  # fmt: skip
+@click.option(
+    "-n",
+    "--limit",
+    type=click.IntRange(1),
+    show_default="no limit",
+    help="Maximum number of records to print.",
+)
 @text_output_option
 @click.pass_context
 def query(context: click.Context, *, search: Search, limit: int | None, output: str) -> None:
@@ -117,10 +122,14 @@ def _measure_journal(journal: Path) -> _Usage:
 def _usage_json(journal: Path, measured: _Usage) -> Mapping[str, object]:
     use, count, start = measured
     return {
-        "folder": str(journal), "disk_bytes": use.used_bytes, "free_bytes": use.free_bytes,
-        "segments": count, "first_segment": start.boundary.segment, "pruned": start.pruned,
+        "folder": str(journal),
+        "disk_bytes": use.used_bytes,
+        "free_bytes": use.free_bytes,
+        "segments": count,
+        "first_segment": start.boundary.segment,
+        "pruned": start.pruned,
         "pruned_by": start.record if start.pruned else None,
-    }  # fmt: skip
+    }
 
 
 def _print_usage(journal: Path, measured: _Usage) -> None:
@@ -146,11 +155,15 @@ def _print_stats(totals: Stats) -> None:
     )
     decisions = sum(totals.decisions.values())
     rows = [
-        (LET_THROUGH if decision == "permit" and reason else decision,
-         reason and reason_name(reason),
-         route or None, f"{count:,}", f"{count / decisions:.1%}")
+        (
+            LET_THROUGH if decision == "permit" and reason else decision,
+            reason and reason_name(reason),
+            route or None,
+            f"{count:,}",
+            f"{count / decisions:.1%}",
+        )
         for (decision, reason, route), count in totals.decisions.most_common()
-    ]  # fmt: skip
+    ]
     if rows:
         table(("decision", "reason", "route", "count", "share"), rows)
     ended = ", ".join(f"{count:,} {kind}" for kind, count in totals.ended.items() if count)
@@ -221,28 +234,34 @@ def _stats_json(totals: Stats) -> Mapping[str, object]:
     minute = totals.rate.busiest
     return {
         "records": dict(totals.records),
-        "first_ms": totals.first, "last_ms": totals.last, "unreadable": totals.unreadable,
+        "first_ms": totals.first,
+        "last_ms": totals.last,
+        "unreadable": totals.unreadable,
         "decisions": [
             {"decision": decision, "reason": reason or None, "route": route or None, "count": count}
             for (decision, reason, route), count in totals.decisions.most_common()
         ],
-        "ended": dict(totals.ended), "counted_denials": totals.counted_denials,
+        "ended": dict(totals.ended),
+        "counted_denials": totals.counted_denials,
         "counted_beyond_share": totals.beyond_share,
         "counted_by_rule": [
             {"reason": code, "rule": rule or None, "count": count}
             for (code, rule), count in totals.counted_by_rule.most_common()
         ],
-        "observed": totals.observed, "models": dict(totals.models.most_common()),
-        "other_models": totals.other_models, "tests": dict(totals.tests),
+        "observed": totals.observed,
+        "models": dict(totals.models.most_common()),
+        "other_models": totals.other_models,
+        "tests": dict(totals.tests),
         "served_models": dict(totals.served_models.most_common()),
         "tools": dict(totals.tools.most_common()),
-        "without_subject": totals.without_subject, "not_recorded": NOT_RECORDED,
+        "without_subject": totals.without_subject,
+        "not_recorded": NOT_RECORDED,
         "permitted_us": {
             name: totals.percentile_us(share)
             for name, share in (("p50", 0.5), ("p90", 0.9), ("p99", 0.99))
         },
-        "busiest_minute": None if minute is None else {
-            "start_ms": minute.start_ms, "requests": minute.requests, "per_s": minute.per_s,
-        },
+        "busiest_minute": None
+        if minute is None
+        else {"start_ms": minute.start_ms, "requests": minute.requests, "per_s": minute.per_s},
         "verified": False,
-    }  # fmt: skip
+    }

@@ -44,36 +44,61 @@ FINDINGS_SHOWN = 30
 TERMINAL_PERIOD_MS, PIPE_PERIOD_MS = 100, 3000  # between two lines of progress
 
 _STATUS = {
-    "verified": OK, "failed": VERIFICATION_FAILED, "unverifiable": UNVERIFIABLE,
-    "complete": OK, "not complete": VERIFICATION_FAILED, "not provable": UNVERIFIABLE,
-}  # fmt: skip
+    "verified": OK,
+    "failed": VERIFICATION_FAILED,
+    "unverifiable": UNVERIFIABLE,
+    "complete": OK,
+    "not complete": VERIFICATION_FAILED,
+    "not provable": UNVERIFIABLE,
+}
 _WITH_VERIFY = ("verified_folder", "trust_file", "output", "context")
 
 
 @click.command(epilog=EXAMPLES)
 @click.argument("logs", type=EXISTING_FOLDER, nargs=-1)
-@click.option("-O", "folder", type=click.Path(file_okay=False, path_type=Path), metavar="FOLDER",
-              help="Folder to write the report to. It must be new or empty, or contain an earlier "
-                   "report, which is replaced.")  # fmt: skip
+@click.option(
+    "-O",
+    "folder",
+    type=click.Path(file_okay=False, path_type=Path),
+    metavar="FOLDER",
+    help="Folder to write the report to. It must be new or empty, or contain an earlier "
+    "report, which is replaced.",
+)
 @period_options
 @governance_options
 @remembered_options
-@click.option("--conformance", type=EXISTING_FILE,
-              help="Output of `epochgate conformance --config FILE -o json` for this fleet. "
-                   "Without this file, no requirement counts as held.")  # fmt: skip
+@click.option(
+    "--conformance",
+    type=EXISTING_FILE,
+    help="Output of `epochgate conformance --config FILE -o json` for this fleet. "
+    "Without this file, no requirement counts as held.",
+)
 @subject_options
 @click.option(
     "--by", metavar="NAME", help="Name of the author of the report.  [default: your user name]"
 )
-@click.option("--verify", "verified_folder", type=EXISTING_FOLDER, metavar="FOLDER",
-              help="Check the report in FOLDER instead of writing one: make it again from the "
-                   "records in FOLDER, and say what differs.")  # fmt: skip
+@click.option(
+    "--verify",
+    "verified_folder",
+    type=EXISTING_FOLDER,
+    metavar="FOLDER",
+    help="Check the report in FOLDER instead of writing one: make it again from the "
+    "records in FOLDER, and say what differs.",
+)
 @text_output_option
 def report(  # noqa: PLR0913, one for each option
-    *, logs: tuple[Path, ...], folder: Path | None, period: Period, governance: GovernanceOptions,
-    remembered: RememberedOptions, conformance: Path | None, subject: tuple[KeyedDigest, ...],
-    by: str | None, verified_folder: Path | None, output: str,
-) -> None:  # fmt: skip
+    *,
+    logs: tuple[Path, ...],
+    folder: Path | None,
+    period: Period,
+    governance: GovernanceOptions,
+    remembered: RememberedOptions,
+    conformance: Path | None,
+    subject: tuple[KeyedDigest, ...],
+    by: str | None,
+    verified_folder: Path | None,
+    output: str,
+) -> None:
     """Write a report on the audit logs in the folders LOGS, for an auditor to file.
 
     The audit report says whether the logs of a period are complete, which policies were in force
@@ -102,9 +127,12 @@ def report(  # noqa: PLR0913, one for each option
     if subject and conformance is not None:
         raise click.UsageError("a report about one person has no requirements; omit --conformance")
     request = Request(
-        period=period, made_by=_author(by), made_at_ms=int(clock.now().wall), version=__version__,
+        period=period,
+        made_by=_author(by),
+        made_at_ms=int(clock.now().wall),
+        version=__version__,
         subject=tuple(map(str, subject)),
-    )  # fmt: skip
+    )
     inputs = _inputs(logs, governance, remembered, conformance)
     with _progress() as progress:
         summary = make(inputs, request, folder, progress).summary
@@ -140,9 +168,13 @@ def _inputs(
     GovernanceOptions(governance.folders, trust_file).check()
     remembered.read_files()
     return Inputs(
-        logs=logs, governance=governance.folders, trust=trust_file, remembered=remembered.paths,
-        from_peers={} if config is None else peer_checkpoints(config), conformance=conformance,
-    )  # fmt: skip
+        logs=logs,
+        governance=governance.folders,
+        trust=trust_file,
+        remembered=remembered.paths,
+        from_peers={} if config is None else peer_checkpoints(config),
+        conformance=conformance,
+    )
 
 
 @contextmanager

@@ -71,50 +71,107 @@ def _parse_caller(_: click.Context, __: click.Parameter, value: str | None) -> s
 
 
 _FILTERS = (
-    click.option("--type", "types", type=Word(TYPES), multiple=True, metavar="TYPE",
-                 help=f"Only records of this type: {', '.join(TYPES)}. Can be repeated."),
-    click.option("--decision", type=Word(["permit", "deny"]),
-                 help="Only decisions with this result."),
-    click.option("--end", "--outcome", "ends", type=Word(outcomes.KINDS), multiple=True,
-                 help="Only the last record of requests that ended in this way. A request that the "
-                      "sidecar has cut ends with abort. Can be repeated."),
-    click.option("--in-flight", "moment", callback=_parse_moment, metavar="HALT_ID|TIME",
-                 help="Only the records of requests that were running when this halt arrived, or "
-                      "at this time."),
-    click.option("--kind", "action", type=Word(["halt", "clear"]),
-                 help="Only halts, or only clears."),
-    click.option("--order", callback=_parse_order, metavar="ID",
-                 help="Only the halt or clear with this ID, and the clears that name the ID."),
-    click.option("--reason", callback=_parse_reason,
-                 help="Only records with this reason code or slug, such as EG102 or "
-                      "lease-expired."),
+    click.option(
+        "--type",
+        "types",
+        type=Word(TYPES),
+        multiple=True,
+        metavar="TYPE",
+        help=f"Only records of this type: {', '.join(TYPES)}. Can be repeated.",
+    ),
+    click.option(
+        "--decision", type=Word(["permit", "deny"]), help="Only decisions with this result."
+    ),
+    click.option(
+        "--end",
+        "--outcome",
+        "ends",
+        type=Word(outcomes.KINDS),
+        multiple=True,
+        help="Only the last record of requests that ended in this way. A request that the "
+        "sidecar has cut ends with abort. Can be repeated.",
+    ),
+    click.option(
+        "--in-flight",
+        "moment",
+        callback=_parse_moment,
+        metavar="HALT_ID|TIME",
+        help="Only the records of requests that were running when this halt arrived, or "
+        "at this time.",
+    ),
+    click.option(
+        "--kind", "action", type=Word(["halt", "clear"]), help="Only halts, or only clears."
+    ),
+    click.option(
+        "--order",
+        callback=_parse_order,
+        metavar="ID",
+        help="Only the halt or clear with this ID, and the clears that name the ID.",
+    ),
+    click.option(
+        "--reason",
+        callback=_parse_reason,
+        help="Only records with this reason code or slug, such as EG102 or lease-expired.",
+    ),
     click.option("--route", help="Only decisions about requests that take this route."),
     click.option("--trace", help="Only decisions with this W3C trace ID."),
     click.option("--request", help="Only the records about the request with this decision ID."),
-    click.option("--parent", help="Only decisions about children of the request with this "
-                                  "decision ID."),
-    click.option("--model", callback=_parse_name, metavar="NAME",
-                 help="Only the requests that asked for this model or were served by it, as far as "
-                      "the sidecar knew it. Like a halt, the search ignores letter case, a default "
-                      "tag and a registry."),
-    click.option("--tool", callback=_parse_name, metavar="NAME",
-                 help="Only the requests that called this MCP tool, in any letter case."),
-    click.option("--observed/--no-observed", "is_observed", default=None,
-                 help="Only, or without, the requests that were let through only because of "
-                      "observe mode."),
-    click.option("--tests/--no-tests", "is_test", default=None,
-                 help="Only, or without, the requests that say that they are tests, such as those "
-                      "of `conformance` and `bench`. Any client can say so."),
-    click.option("--caller", callback=_parse_caller, metavar="NAME",
-                 help="Only the requests whose client proved this SPIFFE ID or DNS name with a "
-                      "certificate. If the policy records it as a digest, use --subject."),
-    click.option("--tenant", metavar="NAME",
-                 help="Only the requests of this tenant. Needs --digest-key."),
-)  # fmt: skip
+    click.option(
+        "--parent", help="Only decisions about children of the request with this decision ID."
+    ),
+    click.option(
+        "--model",
+        callback=_parse_name,
+        metavar="NAME",
+        help="Only the requests that asked for this model or were served by it, as far as "
+        "the sidecar knew it. Like a halt, the search ignores letter case, a default "
+        "tag and a registry.",
+    ),
+    click.option(
+        "--tool",
+        callback=_parse_name,
+        metavar="NAME",
+        help="Only the requests that called this MCP tool, in any letter case.",
+    ),
+    click.option(
+        "--observed/--no-observed",
+        "is_observed",
+        default=None,
+        help="Only, or without, the requests that were let through only because of observe mode.",
+    ),
+    click.option(
+        "--tests/--no-tests",
+        "is_test",
+        default=None,
+        help="Only, or without, the requests that say that they are tests, such as those "
+        "of `conformance` and `bench`. Any client can say so.",
+    ),
+    click.option(
+        "--caller",
+        callback=_parse_caller,
+        metavar="NAME",
+        help="Only the requests whose client proved this SPIFFE ID or DNS name with a "
+        "certificate. If the policy records it as a digest, use --subject.",
+    ),
+    click.option(
+        "--tenant", metavar="NAME", help="Only the requests of this tenant. Needs --digest-key."
+    ),
+)
 _PLAIN_FIELDS = (
-    "decision", "reason", "route", "trace", "request", "parent", "action", "order", "model",
-    "tool", "caller", "is_observed", "is_test",
-)  # fmt: skip
+    "decision",
+    "reason",
+    "route",
+    "trace",
+    "request",
+    "parent",
+    "action",
+    "order",
+    "model",
+    "tool",
+    "caller",
+    "is_observed",
+    "is_test",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,17 +233,24 @@ def search_options(command: F) -> F:
 
     @functools.wraps(command)
     def call(
-        *, folders: tuple[Path, ...], period: Period, subject: tuple[KeyedDigest, ...],
-        tenant: tuple[KeyedDigest, ...], moment: int | str | None,
+        *,
+        folders: tuple[Path, ...],
+        period: Period,
+        subject: tuple[KeyedDigest, ...],
+        tenant: tuple[KeyedDigest, ...],
+        moment: int | str | None,
         **options: Any,  # noqa: ANN401, click's
-    ) -> object:  # fmt: skip
+    ) -> object:
         logs = journal_set.find_distinct(folders)
         wanted = RecordFilter(
-            period.since_ms, period.until_ms, frozenset(options.pop("types")),
-            ends=frozenset(options.pop("ends")), subjects=frozenset(one.value for one in subject),
+            period.since_ms,
+            period.until_ms,
+            frozenset(options.pop("types")),
+            ends=frozenset(options.pop("ends")),
+            subjects=frozenset(one.value for one in subject),
             tenants=frozenset(one.value for one in tenant),
             **{name: options.pop(name) for name in _PLAIN_FIELDS},
-        )  # fmt: skip
+        )
         checks = [check_keys(logs, subject, period)] if subject else []
         checks += [check_keys(logs, tenant, period, "tenant")] if tenant else []
         return command(search=Search(logs, wanted, moment, checks), **options)

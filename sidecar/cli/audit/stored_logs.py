@@ -25,15 +25,23 @@ from sidecar.terminal import BAD_DATA, CliError
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.option("--service", help="Only the logs of this service.")
 @click.option("--pod", help="Only the logs of pods whose namespace/name contains this text.")
-@click.option("--since", type=TIME,
-              help="Only logs with records since this time, such as 15m (15 minutes ago) or "
-                   "2026-11-26T05:00:00Z.")  # fmt: skip
+@click.option(
+    "--since",
+    type=TIME,
+    help="Only logs with records since this time, such as 15m (15 minutes ago) or "
+    "2026-11-26T05:00:00Z.",
+)
 @click.option("--until", type=TIME, help="Only logs with records before this time.")
 @output_option
 def list_logs(
-    folder: Path, *, service: str | None, pod: str | None, since: int | None, until: int | None,
+    folder: Path,
+    *,
+    service: str | None,
+    pod: str | None,
+    since: int | None,
+    until: int | None,
     output: str,
-) -> None:  # fmt: skip
+) -> None:
     """List the audit logs below FOLDER, such as the folder of a log store, oldest first.
 
     For each log, the command prints its service and pod, the period that it covers, and the folder
@@ -60,10 +68,15 @@ def list_logs(
 
 def _log_json(log: Summary) -> dict[str, object]:
     return {
-        "service": log.service, "pod": log.pod, "first_ms": log.first_ms, "last_ms": log.last_ms,
-        "records": log.records, "bytes": log.size_bytes, "state": log.state,
+        "service": log.service,
+        "pod": log.pod,
+        "first_ms": log.first_ms,
+        "last_ms": log.last_ms,
+        "records": log.records,
+        "bytes": log.size_bytes,
+        "state": log.state,
         "folder": str(log.folder),
-    }  # fmt: skip
+    }
 
 
 def _row(log: Summary) -> list[object]:

@@ -47,9 +47,12 @@ _QUESTIONS = ("since", "until", "governance_folders")
 _CHANGES = ("contradicted", "two histories")
 _LOSSES = ("ends early", "missing", "remembered")
 _STATUS = {
-    "verified": OK, "failed": VERIFICATION_FAILED, "unverifiable": UNVERIFIABLE,
-    "not complete": VERIFICATION_FAILED, "not provable": UNVERIFIABLE,
-}  # fmt: skip
+    "verified": OK,
+    "failed": VERIFICATION_FAILED,
+    "unverifiable": UNVERIFIABLE,
+    "not complete": VERIFICATION_FAILED,
+    "not provable": UNVERIFIABLE,
+}
 
 
 @click.command(epilog=EXAMPLES)

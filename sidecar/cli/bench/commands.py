@@ -66,38 +66,98 @@ def _grpc_method(text: str) -> str:
 
 
 @click.command(epilog=EXAMPLES)
-@click.option("--config", type=EXISTING_FILE,
-              show_default="from the context, or sidecar.yaml here or in /etc/epochgate",
-              help="Configuration file of the sidecar.")  # fmt: skip
-@click.option("--direct", type=_url, metavar="URL", show_default="the upstream of the signed route",
-              help="Address of the service, or of a second sidecar to compare with.")  # fmt: skip
-@click.option("--gated", type=_url, metavar="URL", show_default="listen.inbound",
-              help="Address of the sidecar.")  # fmt: skip
-@click.option("--gated-status", type=_url, metavar="URL", show_default="listen.status",
-              help="Status port of the sidecar, for its CPU time and memory.")  # fmt: skip
-@click.option("--direct-status", type=_url, metavar="URL",
-              help="Status port of the second sidecar, to compare the CPU time of "
-                   "both.")  # fmt: skip
-@click.option("--rate", "rates", multiple=True, type=click.FloatRange(RATE_MIN, RATE_MAX),
-              metavar="NUMBER", show_default="the busiest minute of the last 24 hours",
-              help="Requests per second. Can be repeated.")  # fmt: skip
-@click.option("--model", show_default="the first one in /v1/models",
-              help="Model for the chat completion that is sent without --body.")  # fmt: skip
-@click.option("--tokens", type=click.IntRange(1), show_default="50, or fewer for a slow model",
-              help="Length of the answer to this chat completion.")  # fmt: skip
+@click.option(
+    "--config",
+    type=EXISTING_FILE,
+    show_default="from the context, or sidecar.yaml here or in /etc/epochgate",
+    help="Configuration file of the sidecar.",
+)
+@click.option(
+    "--direct",
+    type=_url,
+    metavar="URL",
+    show_default="the upstream of the signed route",
+    help="Address of the service, or of a second sidecar to compare with.",
+)
+@click.option(
+    "--gated",
+    type=_url,
+    metavar="URL",
+    show_default="listen.inbound",
+    help="Address of the sidecar.",
+)
+@click.option(
+    "--gated-status",
+    type=_url,
+    metavar="URL",
+    show_default="listen.status",
+    help="Status port of the sidecar, for its CPU time and memory.",
+)
+@click.option(
+    "--direct-status",
+    type=_url,
+    metavar="URL",
+    help="Status port of the second sidecar, to compare the CPU time of both.",
+)
+@click.option(
+    "--rate",
+    "rates",
+    multiple=True,
+    type=click.FloatRange(RATE_MIN, RATE_MAX),
+    metavar="NUMBER",
+    show_default="the busiest minute of the last 24 hours",
+    help="Requests per second. Can be repeated.",
+)
+@click.option(
+    "--model",
+    show_default="the first one in /v1/models",
+    help="Model for the chat completion that is sent without --body.",
+)
+@click.option(
+    "--tokens",
+    type=click.IntRange(1),
+    show_default="50, or fewer for a slow model",
+    help="Length of the answer to this chat completion.",
+)
 @click.option("--body", type=EXISTING_FILE, help="File with the body of your own POST request.")
-@click.option("--path", default=CHAT_PATH, show_default=True,
-              help="Path of the request. Without --body, any other path gets a GET.")  # fmt: skip
-@click.option("--grpc", type=_grpc_method, metavar="METHOD",
-              help="Call this unary gRPC method instead. The file of --body then contains one "
-                   "protobuf message; without it, the message is empty.")  # fmt: skip
-@click.option("-H", "--header", "headers", multiple=True, type=_header, metavar="NAME: VALUE",
-              help="Header to send, such as an API key. Can be repeated.")  # fmt: skip
-@click.option("--pairs", type=click.IntRange(PAIRS_MIN, 200), default=12, show_default=True,
-              help="Number of turns of each side. More pairs give narrower intervals, and "
-                   f"{PAIRS_FOR_P99} or more also give p99.")  # fmt: skip
-@click.option("--turn", "turn_ms", type=DURATION, default="5s", show_default=True,
-              help="Time for which one side gets requests before the other does.")  # fmt: skip
+@click.option(
+    "--path",
+    default=CHAT_PATH,
+    show_default=True,
+    help="Path of the request. Without --body, any other path gets a GET.",
+)
+@click.option(
+    "--grpc",
+    type=_grpc_method,
+    metavar="METHOD",
+    help="Call this unary gRPC method instead. The file of --body then contains one "
+    "protobuf message; without it, the message is empty.",
+)
+@click.option(
+    "-H",
+    "--header",
+    "headers",
+    multiple=True,
+    type=_header,
+    metavar="NAME: VALUE",
+    help="Header to send, such as an API key. Can be repeated.",
+)
+@click.option(
+    "--pairs",
+    type=click.IntRange(PAIRS_MIN, 200),
+    default=12,
+    show_default=True,
+    help="Number of turns of each side. More pairs give narrower intervals, and "
+    f"{PAIRS_FOR_P99} or more also give p99.",
+)
+@click.option(
+    "--turn",
+    "turn_ms",
+    type=DURATION,
+    default="5s",
+    show_default=True,
+    help="Time for which one side gets requests before the other does.",
+)
 @output_option
 def bench(**options: Any) -> None:  # noqa: ANN401, the options above
     """Measure what the sidecar adds to the requests of your service.

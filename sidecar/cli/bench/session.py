@@ -83,11 +83,19 @@ async def run(direct: Side, gated: Side, settings: Settings) -> None:
         if is_json:
             results.append(table.as_json(result, pairs))
     if is_json:
-        terminal.print_json_line({
-            "version": __version__, "date": format_date(clock.now().wall), "direct": direct.url,
-            "gated": gated.url, "method": workload.method, "path": workload.path,
-            "pairs": settings.pairs, "turn_ms": settings.turn_ms, "results": results,
-        })  # fmt: skip
+        terminal.print_json_line(
+            {
+                "version": __version__,
+                "date": format_date(clock.now().wall),
+                "direct": direct.url,
+                "gated": gated.url,
+                "method": workload.method,
+                "path": workload.path,
+                "pairs": settings.pairs,
+                "turn_ms": settings.turn_ms,
+                "results": results,
+            }
+        )
 
 
 async def _try(client: Client, workload: Workload) -> Timing:

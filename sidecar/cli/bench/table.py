@@ -15,12 +15,15 @@ def lines(result: Comparison) -> list[str]:
     rows = [(f"{result.rate:g} requests/s", "DIRECT", "GATED", "ADDED", "95 % INTERVAL", "")]
     rows += [
         (
-            row.name, f"{row.direct:,.2f}", f"{row.gated:,.2f}", f"{row.added.value:+,.2f}",
+            row.name,
+            f"{row.direct:,.2f}",
+            f"{row.gated:,.2f}",
+            f"{row.added.value:+,.2f}",
             f"{row.added.low:+,.2f} to {row.added.high:+,.2f}",
             "" if row.added.excludes_zero else "no difference shown",
         )
         for row in result.rows
-    ]  # fmt: skip
+    ]
     rows.append(("answered in full", f"{result.answered:,}", f"{result.answered:,}", "", "", ""))
     text = [_LINE.format(*row).rstrip() for row in rows]
     if (cost := result.cost) is not None:

@@ -85,10 +85,13 @@ async def _read(
             p.id for p in working if await peer_logins.log_in(p.address, shared) == "accepted"
         ]
     ):
-        findings.append(Finding(
-            "warning", f"the shared account {shared.name} still exists on {list_few_names(names)}",
-            f"Its password lets a pod fill the peers. Remove it: {_DROP}",
-        ))  # fmt: skip
+        findings.append(
+            Finding(
+                "warning",
+                f"the shared account {shared.name} still exists on {list_few_names(names)}",
+                f"Its password lets a pod fill the peers. Remove it: {_DROP}",
+            )
+        )
     refusing = await asyncio.gather(*map(_keeps_refusing_reports, working))
     if names := [peer.id for peer, is_so in zip(working, refusing, strict=True) if is_so]:
         findings.append(

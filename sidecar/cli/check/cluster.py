@@ -13,26 +13,49 @@ from sidecar.terminal import CliError
 
 _ADMISSION = "admissionregistration.k8s.io"
 RESOURCES = (
-    "namespaces", "pods", "services", "configmaps", "replicationcontrollers", "deployments.apps",
-    "replicasets.apps", "statefulsets.apps", "daemonsets.apps", "jobs.batch", "cronjobs.batch",
-    "resourcequotas", "limitranges",
-    "networkpolicies.networking.k8s.io", "ingresses.networking.k8s.io",
-    f"validatingadmissionpolicies.{_ADMISSION}", f"validatingadmissionpolicybindings.{_ADMISSION}",
+    "namespaces",
+    "pods",
+    "services",
+    "configmaps",
+    "replicationcontrollers",
+    "deployments.apps",
+    "replicasets.apps",
+    "statefulsets.apps",
+    "daemonsets.apps",
+    "jobs.batch",
+    "cronjobs.batch",
+    "resourcequotas",
+    "limitranges",
+    "networkpolicies.networking.k8s.io",
+    "ingresses.networking.k8s.io",
+    f"validatingadmissionpolicies.{_ADMISSION}",
+    f"validatingadmissionpolicybindings.{_ADMISSION}",
     f"mutatingwebhookconfigurations.{_ADMISSION}",
-)  # fmt: skip
+)
 # These are read if the API server has them.
 OPTIONAL_RESOURCES = (
-    f"mutatingadmissionpolicies.{_ADMISSION}", f"mutatingadmissionpolicybindings.{_ADMISSION}",
-    "envoyfilters.networking.istio.io", "authorizationpolicies.security.istio.io",
-    "istiooperators.install.istio.io", "httproutes.gateway.networking.k8s.io",
-    "grpcroutes.gateway.networking.k8s.io", "securitypolicies.gateway.envoyproxy.io",
-    "middlewares.traefik.io", "ingressroutes.traefik.io", "ingressroutetcps.traefik.io",
-    "traefikservices.traefik.io", "tcproutes.gateway.networking.k8s.io",
-    "tlsroutes.gateway.networking.k8s.io", "ingressclasses.networking.k8s.io",
-    "virtualservices.networking.istio.io", "sidecars.networking.istio.io",
-    "wasmplugins.extensions.istio.io", "envoypatchpolicies.gateway.envoyproxy.io",
-    "envoyextensionpolicies.gateway.envoyproxy.io", "backends.gateway.envoyproxy.io",
-)  # fmt: skip
+    f"mutatingadmissionpolicies.{_ADMISSION}",
+    f"mutatingadmissionpolicybindings.{_ADMISSION}",
+    "envoyfilters.networking.istio.io",
+    "authorizationpolicies.security.istio.io",
+    "istiooperators.install.istio.io",
+    "httproutes.gateway.networking.k8s.io",
+    "grpcroutes.gateway.networking.k8s.io",
+    "securitypolicies.gateway.envoyproxy.io",
+    "middlewares.traefik.io",
+    "ingressroutes.traefik.io",
+    "ingressroutetcps.traefik.io",
+    "traefikservices.traefik.io",
+    "tcproutes.gateway.networking.k8s.io",
+    "tlsroutes.gateway.networking.k8s.io",
+    "ingressclasses.networking.k8s.io",
+    "virtualservices.networking.istio.io",
+    "sidecars.networking.istio.io",
+    "wasmplugins.extensions.istio.io",
+    "envoypatchpolicies.gateway.envoyproxy.io",
+    "envoyextensionpolicies.gateway.envoyproxy.io",
+    "backends.gateway.envoyproxy.io",
+)
 _UNKNOWN_KIND = "doesn't have a resource type"
 
 

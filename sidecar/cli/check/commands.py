@@ -222,21 +222,42 @@ class _Places:
 
 
 def _place_options(command: Callable[..., None]) -> Callable[..., None]:
-    @click.option("--cluster", "has_cluster", is_flag=True,
-                  help="Check the workloads and proxies of a Kubernetes cluster.")  # fmt: skip
-    @click.option("--manifests", multiple=True, type=_MANIFESTS, metavar="PATH",
-                  help="Check the Kubernetes manifests and proxy configurations in a file or "
-                       "folder; `-` is standard input. Can be repeated.")  # fmt: skip
-    @click.option("--namespace", "-n", default="", metavar="NAME",
-                  help="Namespace of the objects in --manifests that name none.")  # fmt: skip
-    @click.option("--assume-labelled", is_flag=True,
-                  help="Assume that namespaces which --manifests do not define have the label "
-                       "epochgate.io/gate=required.")  # fmt: skip
+    @click.option(
+        "--cluster",
+        "has_cluster",
+        is_flag=True,
+        help="Check the workloads and proxies of a Kubernetes cluster.",
+    )
+    @click.option(
+        "--manifests",
+        multiple=True,
+        type=_MANIFESTS,
+        metavar="PATH",
+        help="Check the Kubernetes manifests and proxy configurations in a file or "
+        "folder; `-` is standard input. Can be repeated.",
+    )
+    @click.option(
+        "--namespace",
+        "-n",
+        default="",
+        metavar="NAME",
+        help="Namespace of the objects in --manifests that name none.",
+    )
+    @click.option(
+        "--assume-labelled",
+        is_flag=True,
+        help="Assume that namespaces which --manifests do not define have the label "
+        "epochgate.io/gate=required.",
+    )
     @functools.wraps(command)
     def collected(
-        *, manifests: tuple[Path, ...], has_cluster: bool, namespace: str, assume_labelled: bool,
+        *,
+        manifests: tuple[Path, ...],
+        has_cluster: bool,
+        namespace: str,
+        assume_labelled: bool,
         **rest: object,
-    ) -> None:  # fmt: skip
+    ) -> None:
         if (namespace or assume_labelled) and not manifests:
             raise click.UsageError("--namespace and --assume-labelled need --manifests")
         command(places=_Places(manifests, has_cluster, namespace, assume_labelled), **rest)
@@ -246,21 +267,42 @@ def _place_options(command: Callable[..., None]) -> Callable[..., None]:
 
 @click.command(epilog=EXAMPLES)
 @peer_options
-@click.option("--sidecar", "sidecar_file", type=FILE,
-              help="Configuration file of the sidecar on this machine. If you have no file of an "
-                   "authority, give this file with --config instead.")  # fmt: skip
-@click.option("--url", "urls", multiple=True, metavar="URL",
-              help="Send requests that the gate must deny to this address of the service, as its "
-                   "clients use it. Can be repeated.")  # fmt: skip
+@click.option(
+    "--sidecar",
+    "sidecar_file",
+    type=FILE,
+    help="Configuration file of the sidecar on this machine. If you have no file of an "
+    "authority, give this file with --config instead.",
+)
+@click.option(
+    "--url",
+    "urls",
+    multiple=True,
+    metavar="URL",
+    help="Send requests that the gate must deny to this address of the service, as its "
+    "clients use it. Can be repeated.",
+)
 @_place_options
 @kubectl.kube_context_option
-@click.option("--only", multiple=True, metavar="CHECK", show_default="all checks",
-              type=click.Choice(_NAMES, case_sensitive=False),
-              help="Name of a check to run. Can be repeated.")  # fmt: skip
-@click.option("--wait", "wait_ms", default="0s", show_default=True, type=DURATION,
-              help="Repeat the checks for at most this time, until none fails.")  # fmt: skip
-@click.option("--strict", is_flag=True,
-              help="Also fail after a warning, and if a check cannot tell.")  # fmt: skip
+@click.option(
+    "--only",
+    multiple=True,
+    metavar="CHECK",
+    show_default="all checks",
+    type=click.Choice(_NAMES, case_sensitive=False),
+    help="Name of a check to run. Can be repeated.",
+)
+@click.option(
+    "--wait",
+    "wait_ms",
+    default="0s",
+    show_default=True,
+    type=DURATION,
+    help="Repeat the checks for at most this time, until none fails.",
+)
+@click.option(
+    "--strict", is_flag=True, help="Also fail after a warning, and if a check cannot tell."
+)
 @text_output_option
 def check(
     *,

@@ -62,14 +62,22 @@ def keys(deployment: Deployment) -> Iterator[Finding]:
             trust.role_keys(role).threshold,
         )
         if count < needed:
-            problems.append(Finding(
-                "failed", f"{count} {role.value} keys are valid, but {needed} must sign",
-                f"Add keys with `epochgate trust rotate --role {role.value}`.",
-            ))  # fmt: skip
-    files = {} if authority is None else {
-        Role.BEAT: authority.beat_key_file, Role.LOG: authority.log_key_file,
-        Role.WITNESS: authority.witness_key_file,
-    }  # fmt: skip
+            problems.append(
+                Finding(
+                    "failed",
+                    f"{count} {role.value} keys are valid, but {needed} must sign",
+                    f"Add keys with `epochgate trust rotate --role {role.value}`.",
+                )
+            )
+    files = (
+        {}
+        if authority is None
+        else {
+            Role.BEAT: authority.beat_key_file,
+            Role.LOG: authority.log_key_file,
+            Role.WITNESS: authority.witness_key_file,
+        }
+    )
     for role, file in files.items():
         if file is None or not os.access(file, os.R_OK):
             continue  # operators have the configuration of an authority, but not its keys

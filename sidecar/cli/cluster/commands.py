@@ -60,13 +60,20 @@ Example:
 """
 
 _timeout_option = click.option(
-    "--timeout", "timeout_ms", type=DURATION, default="5m", show_default=True,
+    "--timeout",
+    "timeout_ms",
+    type=DURATION,
+    default="5m",
+    show_default=True,
     help="Maximum time to wait for a pod.",
-)  # fmt: skip
+)
 _release_namespace_option = click.option(
-    "--release-namespace", default=NAMESPACE, show_default=True, metavar="NAME",
+    "--release-namespace",
+    default=NAMESPACE,
+    show_default=True,
+    metavar="NAME",
     help="Namespace in which the chart is installed.",
-)  # fmt: skip
+)
 
 
 @click.group(epilog=GROUP_EXAMPLES)
@@ -189,9 +196,14 @@ def _namespace_objects(release_namespace: str) -> Object:
 
 @cluster.command(epilog=CREDENTIALS_EXAMPLES)
 @click.argument("namespaces", metavar="NAMESPACE...", nargs=-1, required=True)
-@click.option("--service", "named", multiple=True, metavar="NAME",
-              help="Service that needs an account. Repeat the option for several services.  "
-                   "[default: the services of the workloads in the namespace]")  # fmt: skip
+@click.option(
+    "--service",
+    "named",
+    multiple=True,
+    metavar="NAME",
+    help="Service that needs an account. Repeat the option for several services.  "
+    "[default: the services of the workloads in the namespace]",
+)
 @kubectl.kube_context_option
 @_release_namespace_option
 @_timeout_option

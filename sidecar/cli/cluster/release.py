@@ -180,9 +180,14 @@ class Release:
     def _helm(self, *command: str) -> None:
         trust = saved_text.read_signed(self.folder / keys.TRUST_FILE).decode()
         kubectl.run(
-            *command, NAME, str(bundled_files.path("deploy/helm")), f"--namespace={NAMESPACE}",
-            "--values=-", program="helm", stdin=yaml.safe_dump(self.values | {"trust": trust}),
-        )  # fmt: skip
+            *command,
+            NAME,
+            str(bundled_files.path("deploy/helm")),
+            f"--namespace={NAMESPACE}",
+            "--values=-",
+            program="helm",
+            stdin=yaml.safe_dump(self.values | {"trust": trust}),
+        )
 
     def _read_secret(self, name: str, file: str) -> bytes:
         try:

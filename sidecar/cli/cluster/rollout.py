@@ -94,10 +94,13 @@ class Rollout:
 
     def read(self) -> list[Workload]:
         """Return the workloads as they are now."""
-        return _read_workloads(kubectl.list_objects(
-            "statefulsets,deployments,pods", f"--namespace={self.namespace}",
-            "--selector=app.kubernetes.io/part-of=epochgate",
-        ))  # fmt: skip
+        return _read_workloads(
+            kubectl.list_objects(
+                "statefulsets,deployments,pods",
+                f"--namespace={self.namespace}",
+                "--selector=app.kubernetes.io/part-of=epochgate",
+            )
+        )
 
     def _delete(self, pod: str, why: str = "which runs with earlier values") -> None:
         terminal.print_text(f"Replacing the pod {pod}, {why}.")

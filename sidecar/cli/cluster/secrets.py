@@ -48,6 +48,11 @@ def update(name: str, namespace: str, changes: Mapping[str, str | None]) -> None
         kubectl.run("create", "--filename=-", stdin=json.dumps(secret))
     elif found and any((found.get("data") or {}).get(key) != one for key, one in data.items()):
         kubectl.run(
-            "patch", "secret", f"--namespace={namespace}", name, "--type=merge",
-            "--patch-file=/dev/stdin", stdin=json.dumps({"data": data}),
-        )  # fmt: skip
+            "patch",
+            "secret",
+            f"--namespace={namespace}",
+            name,
+            "--type=merge",
+            "--patch-file=/dev/stdin",
+            stdin=json.dumps({"data": data}),
+        )

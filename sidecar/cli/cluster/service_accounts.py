@@ -167,8 +167,11 @@ class ServiceAccounts:
         terminal.print_text(
             "The peers are your own servers. Create the accounts in the folder of the deployment, "
             f"whose file {accounts.MASTER_FILE} must be the key {MASTER_KEY} of the Secret "
-            f"{MASTER_SECRET}. Then run this command again.", "", *lines, "",
-        )  # fmt: skip
+            f"{MASTER_SECRET}. Then run this command again.",
+            "",
+            *lines,
+            "",
+        )
 
 
 def _warn(text: str) -> None:

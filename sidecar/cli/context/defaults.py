@@ -187,11 +187,14 @@ def remember(running: click.Context, named: Path | None) -> None:
 
 
 _OPTION = click.Option(
-    ["--context"], type=click.Path(path_type=Path), metavar="FOLDER", expose_value=False,
+    ["--context"],
+    type=click.Path(path_type=Path),
+    metavar="FOLDER",
+    expose_value=False,
     callback=lambda running, _option, named: remember(running, named),
     help="Folder with the context, which names the peers, the trust document and the keys.  "
-         f"[default: {folder.VARIABLE}, or the nearest {folder.NAME}]",
-)  # fmt: skip
+    f"[default: {folder.VARIABLE}, or the nearest {folder.NAME}]",
+)
 
 
 def add_option(name: str, command: click.Command) -> None:

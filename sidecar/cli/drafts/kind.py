@@ -95,9 +95,14 @@ class Kind:
 
 
 def merge_copies(
-    command: str, trust: Trust, role: Role, draft: Draft, copies: Mapping[Path, Draft],
-    *, now: WallMs,
-) -> Draft:  # fmt: skip
+    command: str,
+    trust: Trust,
+    role: Role,
+    draft: Draft,
+    copies: Mapping[Path, Draft],
+    *,
+    now: WallMs,
+) -> Draft:
     """Return a draft with those signatures of itself and its copies that count.
 
     Raises:

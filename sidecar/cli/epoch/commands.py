@@ -91,65 +91,139 @@ def epoch() -> None:
     "entry, which replaces the default. Everything else stays as it is. Can be repeated.",
     multiple=True,
 )
-@click.option("--policy", type=ARTEFACT, metavar=METAVAR, show_default="as in the newest epoch",
-              help="Policy to activate: a YAML file, the output of `epochgate policy build`, or "
-                   "`sha256:DIGEST` for a published policy.")  # fmt: skip
-@click.option("--routes", type=ARTEFACT, metavar=METAVAR, show_default="as in the newest epoch",
-              help="Route table to activate: a YAML file, the output of `epochgate policy build`, "
-                   "or `sha256:DIGEST` for a published route table.")  # fmt: skip
-@click.option("--profile", type=PROFILE_ARTEFACT, metavar=f"{METAVAR}|baseline",
-              show_default="as in the newest epoch",
-              help="Profile to activate: a file, `sha256:DIGEST` for a published profile, or "
-                   "`baseline`. A profile sets requirements for every sidecar. The built-in "
-                   "profile `baseline` has no requirements.")  # fmt: skip
-@click.option("--keep", is_flag=True,
-              help="Change only what the other options name. Without --keep, the scope, the "
-                   "required digests, the limits, the activation and the enforcement return to "
-                   "their defaults. --for implies --keep.")  # fmt: skip
-@click.option("--not-after", "life_ms", type=DURATION,
-              show_default="lifetime of the newest epoch; 365d for the first",
-              help="Time until the epoch expires, such as 24h or 30d.")  # fmt: skip
-@click.option("--activation", type=Word(["lease", "immediate"]), default="lease",
-              show_default=True,
-              help="How sidecars change to the new epoch. With `lease`, a sidecar may use the "
-                   "previous epoch until its current lease expires. With `immediate`, each sidecar "
-                   "ends its lease as soon as it reads the new epoch.")  # fmt: skip
-@click.option("--service", "services", multiple=True, show_default="all services",
-              help="Service that may serve under the epoch. The sidecars of all other services "
-                   "deny requests. Can be repeated. To change one service, use --for.")  # fmt: skip
-@click.option("--region", "regions", multiple=True, show_default="all regions",
-              help="Region that the epoch applies to. Can be repeated.")  # fmt: skip
-@click.option("--instance", "instances", multiple=True, metavar="KEYID",
-              show_default="all sidecars",
-              help="Key ID of a sidecar that the epoch applies to. Can be repeated.")  # fmt: skip
-@click.option("--max-unacked", "max_unacked_ms", default=0, type=DURATION, show_default="no limit",
-              help="Sidecars send status reports, and the authority acknowledges them. This option "
-                   "sets the maximum age of a sidecar's last acknowledged report, such as 30s. If "
-                   "this report is older, the sidecar denies requests.")  # fmt: skip
-@click.option("--max-diverged", type=click.IntRange(0), show_default="no limit",
-              help="Maximum number of missing or outdated sidecars. If the number is higher, "
-                   "sidecars deny requests. A sidecar is outdated until it uses the current epoch "
-                   "and the current trust document. Only sidecars that --instance lists are "
-                   "counted, so without it the option has no effect.")  # fmt: skip
-@click.option("--max-checkpoint-age", "max_checkpoint_age_ms", default=0, type=DURATION,
-              show_default="no limit",
-              help="Maximum time that an audit record may wait for a signed checkpoint, such as "
-                   "10s. After this time, the sidecar denies requests.")  # fmt: skip
-@click.option("--max-audit-unacked", "max_audit_unacked_ms", default=0, type=DURATION,
-              show_default="no limit",
-              help="Witnesses cosign the checkpoints of audit logs. This option sets the maximum "
-                   "wait for enough cosignatures, such as 30s. If an audit record waits longer, "
-                   "the sidecar denies requests.")  # fmt: skip
-@click.option("--remove", "removes", multiple=True, metavar="KIND:NAME",
-              help="Confirm the removal of a route, service or policy of the previous epoch. Use "
-                   "route:NAME, service:NAME or policy:NAME. With entry:SERVICE, a service returns "
-                   "to the default; with 'entry:*', all do. Can be repeated.")  # fmt: skip
-@click.option("--tenant", "tenants", multiple=True, show_default="all tenants",
-              help="Tenant that the epoch applies to. Can be repeated.")  # fmt: skip
-@click.option("--enforcement", type=Word(["enforce", "observe"]), default="enforce",
-              show_default=True,
-              help="Whether sidecars enforce the policy. With `observe`, sidecars also forward "
-                   "requests that the policy denies, and only record the reason.")  # fmt: skip
+@click.option(
+    "--policy",
+    type=ARTEFACT,
+    metavar=METAVAR,
+    show_default="as in the newest epoch",
+    help="Policy to activate: a YAML file, the output of `epochgate policy build`, or "
+    "`sha256:DIGEST` for a published policy.",
+)
+@click.option(
+    "--routes",
+    type=ARTEFACT,
+    metavar=METAVAR,
+    show_default="as in the newest epoch",
+    help="Route table to activate: a YAML file, the output of `epochgate policy build`, "
+    "or `sha256:DIGEST` for a published route table.",
+)
+@click.option(
+    "--profile",
+    type=PROFILE_ARTEFACT,
+    metavar=f"{METAVAR}|baseline",
+    show_default="as in the newest epoch",
+    help="Profile to activate: a file, `sha256:DIGEST` for a published profile, or "
+    "`baseline`. A profile sets requirements for every sidecar. The built-in "
+    "profile `baseline` has no requirements.",
+)
+@click.option(
+    "--keep",
+    is_flag=True,
+    help="Change only what the other options name. Without --keep, the scope, the "
+    "required digests, the limits, the activation and the enforcement return to "
+    "their defaults. --for implies --keep.",
+)
+@click.option(
+    "--not-after",
+    "life_ms",
+    type=DURATION,
+    show_default="lifetime of the newest epoch; 365d for the first",
+    help="Time until the epoch expires, such as 24h or 30d.",
+)
+@click.option(
+    "--activation",
+    type=Word(["lease", "immediate"]),
+    default="lease",
+    show_default=True,
+    help="How sidecars change to the new epoch. With `lease`, a sidecar may use the "
+    "previous epoch until its current lease expires. With `immediate`, each sidecar "
+    "ends its lease as soon as it reads the new epoch.",
+)
+@click.option(
+    "--service",
+    "services",
+    multiple=True,
+    show_default="all services",
+    help="Service that may serve under the epoch. The sidecars of all other services "
+    "deny requests. Can be repeated. To change one service, use --for.",
+)
+@click.option(
+    "--region",
+    "regions",
+    multiple=True,
+    show_default="all regions",
+    help="Region that the epoch applies to. Can be repeated.",
+)
+@click.option(
+    "--instance",
+    "instances",
+    multiple=True,
+    metavar="KEYID",
+    show_default="all sidecars",
+    help="Key ID of a sidecar that the epoch applies to. Can be repeated.",
+)
+@click.option(
+    "--max-unacked",
+    "max_unacked_ms",
+    default=0,
+    type=DURATION,
+    show_default="no limit",
+    help="Sidecars send status reports, and the authority acknowledges them. This option "
+    "sets the maximum age of a sidecar's last acknowledged report, such as 30s. If "
+    "this report is older, the sidecar denies requests.",
+)
+@click.option(
+    "--max-diverged",
+    type=click.IntRange(0),
+    show_default="no limit",
+    help="Maximum number of missing or outdated sidecars. If the number is higher, "
+    "sidecars deny requests. A sidecar is outdated until it uses the current epoch "
+    "and the current trust document. Only sidecars that --instance lists are "
+    "counted, so without it the option has no effect.",
+)
+@click.option(
+    "--max-checkpoint-age",
+    "max_checkpoint_age_ms",
+    default=0,
+    type=DURATION,
+    show_default="no limit",
+    help="Maximum time that an audit record may wait for a signed checkpoint, such as "
+    "10s. After this time, the sidecar denies requests.",
+)
+@click.option(
+    "--max-audit-unacked",
+    "max_audit_unacked_ms",
+    default=0,
+    type=DURATION,
+    show_default="no limit",
+    help="Witnesses cosign the checkpoints of audit logs. This option sets the maximum "
+    "wait for enough cosignatures, such as 30s. If an audit record waits longer, "
+    "the sidecar denies requests.",
+)
+@click.option(
+    "--remove",
+    "removes",
+    multiple=True,
+    metavar="KIND:NAME",
+    help="Confirm the removal of a route, service or policy of the previous epoch. Use "
+    "route:NAME, service:NAME or policy:NAME. With entry:SERVICE, a service returns "
+    "to the default; with 'entry:*', all do. Can be repeated.",
+)
+@click.option(
+    "--tenant",
+    "tenants",
+    multiple=True,
+    show_default="all tenants",
+    help="Tenant that the epoch applies to. Can be repeated.",
+)
+@click.option(
+    "--enforcement",
+    type=Word(["enforce", "observe"]),
+    default="enforce",
+    show_default=True,
+    help="Whether sidecars enforce the policy. With `observe`, sidecars also forward "
+    "requests that the policy denies, and only record the reason.",
+)
 @runtime_options
 @click.option(
     "--reason",
@@ -212,9 +286,13 @@ def issue(
 
     hint = "" if keep else "; --keep keeps what no option says"
     issue_epoch(
-        options, planned, hint, for_services=for_services, drops_entries=ALL_ENTRIES in removes,
+        options,
+        planned,
+        hint,
+        for_services=for_services,
+        drops_entries=ALL_ENTRIES in removes,
         files=(policy, routes),
-    )  # fmt: skip
+    )
 
 
 async def _plan_default(before: NewestEpoch, files: _Files, *, keep: bool) -> EpochPlan:

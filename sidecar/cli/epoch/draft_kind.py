@@ -65,13 +65,24 @@ def publish(given: Publication) -> None:
 
     # The rules and the room on the peers were checked when the draft was written.
     request = Request(
-        planned, signed_before=True, for_services=(), force=given.force,
+        planned,
+        signed_before=True,
+        for_services=(),
+        force=given.force,
         drops_entries=ALL_ENTRIES in drafted.predicate.removes,
-    )  # fmt: skip
+    )
     options = issuance.IssueOptions(
-        target, keys=(), out=None, output=given.output, dry_run=False, watch=given.watch,
-        timeout_ms=given.timeout_ms, yes=given.yes, force=given.force, denials=given.denials,
-    )  # fmt: skip
+        target,
+        keys=(),
+        out=None,
+        output=given.output,
+        dry_run=False,
+        watch=given.watch,
+        timeout_ms=given.timeout_ms,
+        yes=given.yes,
+        force=given.force,
+        denials=given.denials,
+    )
     prepared = target.run(lambda peers: prepare(peers, target.trust, request, None))
     before = prepared.before
     previous = None if before.epoch is None else before.epoch.predicate

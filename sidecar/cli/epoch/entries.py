@@ -15,9 +15,18 @@ from sidecar.core.rules.epoch_removals import ALL_ENTRIES, ENTRY, service_route
 from sidecar.runtime.sync.peer_failures import CeremonyError
 
 _NOT_FOR_ONE_SERVICE = (
-    "life_ms", "activation", "services", "regions", "instances", "tenants", "enforcement",
-    "max_unacked_ms", "max_diverged", "max_checkpoint_age_ms", "max_audit_unacked_ms",
-)  # fmt: skip
+    "life_ms",
+    "activation",
+    "services",
+    "regions",
+    "instances",
+    "tenants",
+    "enforcement",
+    "max_unacked_ms",
+    "max_diverged",
+    "max_checkpoint_age_ms",
+    "max_audit_unacked_ms",
+)
 
 
 def check_options(given: Collection[str]) -> None:

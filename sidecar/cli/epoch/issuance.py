@@ -116,34 +116,54 @@ def issue_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options for signing and publishing, passed as `IssueOptions` named `options`."""
 
     @peer_options
-    @click.option("--key", "keys", multiple=True, metavar="FILE|exec:COMMAND",
-                  help="Private epoch key to sign with: a key file, or `exec:COMMAND` for a "
-                       "command that signs. Repeat the option to sign with several keys. Not "
-                       "needed with --draft or --dry-run.")  # fmt: skip
-    @click.option("--draft", type=FILE,
-                  help="Write the epoch to this file as a draft, for `epochgate sign` and "
-                       "`epochgate publish`. Needs no key. The lifetime of the epoch begins "
-                       "now.")  # fmt: skip
+    @click.option(
+        "--key",
+        "keys",
+        multiple=True,
+        metavar="FILE|exec:COMMAND",
+        help="Private epoch key to sign with: a key file, or `exec:COMMAND` for a "
+        "command that signs. Repeat the option to sign with several keys. Not "
+        "needed with --draft or --dry-run.",
+    )
+    @click.option(
+        "--draft",
+        type=FILE,
+        help="Write the epoch to this file as a draft, for `epochgate sign` and "
+        "`epochgate publish`. Needs no key. The lifetime of the epoch begins "
+        "now.",
+    )
     @click.option("--out", type=FILE, help="File to save a copy of the signed epoch to.")
     @click.option(
         "--dry-run", is_flag=True, help="Print the changes, but do not sign or publish an epoch."
     )
-    @click.option("--watch", is_flag=True,
-                  help="Wait until the sidecars have adopted the new epoch, and compare the share "
-                       "of denied requests before and after it. The command ignores sidecars to "
-                       "which the epoch does not apply.")  # fmt: skip
-    @click.option("--timeout", "timeout_ms", default="60s", show_default=True, type=DURATION,
-                  help="Maximum time that --watch waits, such as 60s. After this time, the command "
-                       "exits with status 124.")  # fmt: skip
+    @click.option(
+        "--watch",
+        is_flag=True,
+        help="Wait until the sidecars have adopted the new epoch, and compare the share "
+        "of denied requests before and after it. The command ignores sidecars to "
+        "which the epoch does not apply.",
+    )
+    @click.option(
+        "--timeout",
+        "timeout_ms",
+        default="60s",
+        show_default=True,
+        type=DURATION,
+        help="Maximum time that --watch waits, such as 60s. After this time, the command "
+        "exits with status 124.",
+    )
     @convergence.MAX_DENIALS
     @convergence.COMPARE_FOR
     @questions.YES
-    @click.option("--force", is_flag=True,
-                  help="Sign even if the clock of this machine seems wrong, if the peers seem to "
-                       "have lost an epoch, if another fleet uses this domain name on the peers, "
-                       "if a region was not read or has other epochs, if a sidecar or an authority "
-                       "is too old to read the epoch, or if little room is left for new "
-                       "policies.")  # fmt: skip
+    @click.option(
+        "--force",
+        is_flag=True,
+        help="Sign even if the clock of this machine seems wrong, if the peers seem to "
+        "have lost an epoch, if another fleet uses this domain name on the peers, "
+        "if a region was not read or has other epochs, if a sidecar or an authority "
+        "is too old to read the epoch, or if little room is left for new "
+        "policies.",
+    )
     @output_option
     @functools.wraps(command)
     def resolved(
@@ -298,9 +318,12 @@ def _print_draft(path: Path, prepared: Prepared, output: str) -> None:
 
 
 def publish_prepared(
-    options: IssueOptions, prepared: Prepared, seal: Seal, action: str,
+    options: IssueOptions,
+    prepared: Prepared,
+    seal: Seal,
+    action: str,
     for_services: Sequence[str] = (),
-) -> None:  # fmt: skip
+) -> None:
     """Publish the next epoch, print the result, and wait for the fleet if the options say so.
 
     Args:

@@ -36,10 +36,14 @@ from sidecar.terminal import CliError
 OLDER_HINT = "for older ones, use --governance with the state folder of an authority"
 
 GOVERNANCE = click.option(
-    "--governance", "folders", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
+    "--governance",
+    "folders",
+    type=EXISTING_FOLDER,
+    multiple=True,
+    metavar="FOLDER",
     help="Folder to read instead of the peers: the state folder of an authority, a backup of it, "
-         "the output of `epochgate governance export`, or an audit report. Can be repeated.",
-)  # fmt: skip
+    "the output of `epochgate governance export`, or an audit report. Can be repeated.",
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -148,9 +148,16 @@ async def prepare(
     review = _review(objects[0], before, plan)
     changes, loosened = _compare(before.plan, plan, review)
     return Prepared(
-        before, plan, changes, preview, warnings, other is not None, review, loosened,
+        before,
+        plan,
+        changes,
+        preview,
+        warnings,
+        other is not None,
+        review,
+        loosened,
         compared.left_out,
-    )  # fmt: skip
+    )
 
 
 def _clock_problem(reading: ClockReading, trust: Trust, newest: Epoch | None) -> str | None:

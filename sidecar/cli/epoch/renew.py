@@ -22,11 +22,19 @@ Example:
 
 @click.command(epilog=EXAMPLE)
 @issue_options
-@click.option("--not-after", "life_ms", type=DURATION, show_default="lifetime of the newest epoch",
-              help="Time until the new epoch expires, such as 24h or 365d.")  # fmt: skip
-@click.option("--reason", default="", show_default="renewal of epoch N",
-              help="Reason for the renewal, as free text. The signed epoch contains this "
-                   "text.")  # fmt: skip
+@click.option(
+    "--not-after",
+    "life_ms",
+    type=DURATION,
+    show_default="lifetime of the newest epoch",
+    help="Time until the new epoch expires, such as 24h or 365d.",
+)
+@click.option(
+    "--reason",
+    default="",
+    show_default="renewal of epoch N",
+    help="Reason for the renewal, as free text. The signed epoch contains this text.",
+)
 def renew(*, options: IssueOptions, life_ms: int | None, reason: str) -> None:
     """Sign the newest epoch again, so that it expires later.
 

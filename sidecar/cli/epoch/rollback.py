@@ -34,14 +34,27 @@ Example:
     "Restore only the entry of this service. Everything else stays as it is. Can be repeated.",
     multiple=True,
 )
-@click.option("--to", "number", type=click.IntRange(1), metavar="N",
-              show_default="the last epoch whose settings differ from the current ones",
-              help="Restore the settings of the epoch with this number.")  # fmt: skip
-@click.option("--not-after", "life_ms", type=DURATION, show_default="lifetime of the newest epoch",
-              help="Time until the new epoch expires, such as 24h or 30d.")  # fmt: skip
-@click.option("--reason", default="", show_default="rollback to epoch N",
-              help="Reason for the rollback, as free text. The signed epoch contains this "
-                   "text.")  # fmt: skip
+@click.option(
+    "--to",
+    "number",
+    type=click.IntRange(1),
+    metavar="N",
+    show_default="the last epoch whose settings differ from the current ones",
+    help="Restore the settings of the epoch with this number.",
+)
+@click.option(
+    "--not-after",
+    "life_ms",
+    type=DURATION,
+    show_default="lifetime of the newest epoch",
+    help="Time until the new epoch expires, such as 24h or 30d.",
+)
+@click.option(
+    "--reason",
+    default="",
+    show_default="rollback to epoch N",
+    help="Reason for the rollback, as free text. The signed epoch contains this text.",
+)
 def rollback(
     *,
     options: IssueOptions,

@@ -89,8 +89,13 @@ def show(
 
 
 @click.command(epilog=VERIFY_EXAMPLE)
-@click.option("--trust", "trust_file", required=True, type=FILE,
-              help="Trust document whose keys must have signed the epoch.")  # fmt: skip
+@click.option(
+    "--trust",
+    "trust_file",
+    required=True,
+    type=FILE,
+    help="Trust document whose keys must have signed the epoch.",
+)
 @click.argument("file", type=FILE)
 @output_option
 def verify(*, trust_file: Path, file: Path, output: str) -> None:
@@ -107,8 +112,13 @@ def verify(*, trust_file: Path, file: Path, output: str) -> None:
 
 @click.command(epilog=HISTORY_EXAMPLE)
 @peer_options
-@click.option("--limit", default=20, show_default=True, type=click.IntRange(1),
-              help="Maximum number of epochs to list. The peers have the last 1,024.")  # fmt: skip
+@click.option(
+    "--limit",
+    default=20,
+    show_default=True,
+    type=click.IntRange(1),
+    help="Maximum number of epochs to list. The peers have the last 1,024.",
+)
 @GOVERNANCE
 @for_option("List the policies and route tables of this service.")
 @output_option
@@ -127,9 +137,16 @@ def history(
         terminal.print_json([_epoch_json(view) for view in views])
         return
     headers = [
-        "epoch", "sha256", "issued", "not after", "policy", "routes", "enforcement", "signed by",
+        "epoch",
+        "sha256",
+        "issued",
+        "not after",
+        "policy",
+        "routes",
+        "enforcement",
+        "signed by",
         "reason",
-    ]  # fmt: skip
+    ]
     terminal.table(headers, [_row(view) for view in views])
 
 
@@ -193,11 +210,16 @@ def _epoch_json(view: _View) -> dict[str, object]:
 def _row(view: _View) -> list[object]:
     issued, predicate = view.epoch, view.epoch.predicate
     return [
-        issued.seq, issued.sha256[:16],
-        format_time(predicate.issued_at), format_time(predicate.not_after),
-        predicate.policy.sha256[:12], predicate.routes.sha256[:12], view.in_force,
-        view.signed_by and ", ".join(map(str, view.signed_by.keys)), predicate.reason,
-    ]  # fmt: skip
+        issued.seq,
+        issued.sha256[:16],
+        format_time(predicate.issued_at),
+        format_time(predicate.not_after),
+        predicate.policy.sha256[:12],
+        predicate.routes.sha256[:12],
+        view.in_force,
+        view.signed_by and ", ".join(map(str, view.signed_by.keys)),
+        predicate.reason,
+    ]
 
 
 def _describe_enforcement(view: _View) -> str:
@@ -251,10 +273,13 @@ def _print_epoch(view: _View, entries: Mapping[str, Entry], find: FindBlob, outp
     if entries:
         terminal.print_text()
         headers = ["entry of", "policy", "routes", "profile", "required digests", "enforcement"]
-        terminal.table(headers, [
-            [*_entry_row(name, entry), enforcement.of_entry(predicate, entry, find)]
-            for name, entry in sorted(entries.items())
-        ])  # fmt: skip
+        terminal.table(
+            headers,
+            [
+                [*_entry_row(name, entry), enforcement.of_entry(predicate, entry, find)]
+                for name, entry in sorted(entries.items())
+            ],
+        )
 
 
 def _entry_row(service: str, entry: Entry) -> list[object]:

@@ -36,15 +36,31 @@ Examples:
     type=click.Choice(["reasons", "alerts", "incidents"]),
     help="List all reason codes, alerts or incidents.",
 )
-@click.option("--audit", "folders", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
-              help="Audit log in which to look for a decision ID. Can be repeated.")  # fmt: skip
-@click.option("--trust", "trust_file", type=FILE,
-              help="Trust document with which to check and name the signers of the epoch of a "
-                   "decision.")  # fmt: skip
-@click.option("--now", "is_live", is_flag=True,
-              help="Explain why a running sidecar denies requests at the moment.")  # fmt: skip
-@click.option("--url", help="With --now, the URL of the status port of the sidecar.  "
-                            "[default: http://127.0.0.1:17011]")  # fmt: skip
+@click.option(
+    "--audit",
+    "folders",
+    type=EXISTING_FOLDER,
+    multiple=True,
+    metavar="FOLDER",
+    help="Audit log in which to look for a decision ID. Can be repeated.",
+)
+@click.option(
+    "--trust",
+    "trust_file",
+    type=FILE,
+    help="Trust document with which to check and name the signers of the epoch of a decision.",
+)
+@click.option(
+    "--now",
+    "is_live",
+    is_flag=True,
+    help="Explain why a running sidecar denies requests at the moment.",
+)
+@click.option(
+    "--url",
+    help="With --now, the URL of the status port of the sidecar.  "
+    "[default: http://127.0.0.1:17011]",
+)
 @output_option
 def explain(
     name: str | None,

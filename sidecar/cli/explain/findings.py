@@ -26,9 +26,11 @@ from sidecar.explain.advice import ADVICE
 from sidecar.terminal import BAD_DATA, CliError
 
 _NAMES = (
-    record.MODEL_ANNOTATION, record.SERVED_MODEL_ANNOTATION, record.TOOL_ANNOTATION,
+    record.MODEL_ANNOTATION,
+    record.SERVED_MODEL_ANNOTATION,
+    record.TOOL_ANNOTATION,
     record.CALLER_ANNOTATION,
-)  # fmt: skip
+)
 _ENDS = {
     "permit": "permitted and answered",
     "abort": "permitted, but ended early",
@@ -107,11 +109,18 @@ class Finding:
             f"{self.counted:,} more with this reason and rule, without a record or a decision ID"
         )
         labels = {
-            "why": "Why", "rule": "Rule", "served_model": "Served as",
-            "tool": "Tool", "caller": "Caller", "address": "Address", "problem": "Problem",
-            "counted": "Counted", "retryable": "Retryable", "means": "Meaning",
+            "why": "Why",
+            "rule": "Rule",
+            "served_model": "Served as",
+            "tool": "Tool",
+            "caller": "Caller",
+            "address": "Address",
+            "problem": "Problem",
+            "counted": "Counted",
+            "retryable": "Retryable",
+            "means": "Meaning",
             "check": "What to do",
-        }  # fmt: skip
+        }
         yield f"{self.subject}: {self.result}"
         rows = [f"{label:<12}{values[key]}" for key, label in labels.items() if values[key]]
         yield from ["", *rows] if rows else []
@@ -152,9 +161,10 @@ def of_request(decision_id: str, folders: Sequence[Path], trust: Trust | None = 
         terminal.show_progress("")
         if found and isinstance(found[0], DecisionRecord):
             return replace(
-                _of_records(found[0], found[1:]), counted=_counted_like(found[0], log),
+                _of_records(found[0], found[1:]),
+                counted=_counted_like(found[0], log),
                 made_with=circumstances.find(found[0], logs, trust),
-            )  # fmt: skip
+            )
     if (fate := _describe_pruned(decision_id, logs)) is not None:
         raise CliError(fate, 1)
     raise CliError(

@@ -23,9 +23,14 @@ class CommandReader(FleetReader):
     """
 
     def __init__(
-        self, peers: Sequence[PeerLike], domain: str, services: Collection[str] = (),
-        issuers: Iterable[str] = (), *, quorum: Quorum | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        peers: Sequence[PeerLike],
+        domain: str,
+        services: Collection[str] = (),
+        issuers: Iterable[str] = (),
+        *,
+        quorum: Quorum | None = None,
+    ) -> None:
         super().__init__(peers, domain, services, issuers)
         self._quorum, self._longest_ms = quorum, 0
 

@@ -35,11 +35,14 @@ from sidecar.terminal import CliError
 
 DEFAULT_MAX_DENIALS = 5.0
 MAX_DENIALS = click.option(
-    "--max-denials", default=DEFAULT_MAX_DENIALS, show_default="5", type=click.FloatRange(0, 100),
+    "--max-denials",
+    default=DEFAULT_MAX_DENIALS,
+    show_default="5",
+    type=click.FloatRange(0, 100),
     metavar="POINTS",
     help="With --watch, exit with status 1 if the share of denied requests of a service rises by "
-         "more than this many percentage points. The epoch stays in force. 100 permits any rise.",
-)  # fmt: skip
+    "more than this many percentage points. The epoch stays in force. 100 permits any rise.",
+)
 COMPARE_FOR = click.option(
     "--compare-for",
     "compare_ms",
@@ -170,9 +173,13 @@ def view_fleet(
 
 
 async def _watch(
-    fleet: LiveFleet, epoch: Epoch, services: Collection[str], timeout_ms: int, check: DenialCheck,
+    fleet: LiveFleet,
+    epoch: Epoch,
+    services: Collection[str],
+    timeout_ms: int,
+    check: DenialCheck,
     display: Display,
-) -> FleetView:  # fmt: skip
+) -> FleetView:
     loop, count = asyncio.get_running_loop(), DenialCount(check.before, check.max_points / 100)
     began_s = loop.time()
     timeout_s = began_s + timeout_ms / 1000
@@ -206,9 +213,17 @@ async def _watch(
 
 def _silent_row(name: str) -> Row:
     return {
-        "instance": name, "epoch": None, "policy": None, "state": SILENT, "reasons": [],
-        "faults": [], "age_ms": None, "report_age_ms": None, "holds": False, "gone": False,
-    }  # fmt: skip
+        "instance": name,
+        "epoch": None,
+        "policy": None,
+        "state": SILENT,
+        "reasons": [],
+        "faults": [],
+        "age_ms": None,
+        "report_age_ms": None,
+        "holds": False,
+        "gone": False,
+    }
 
 
 def _is_in_scope(instance: Instance, epoch: Epoch, services: Collection[str]) -> bool:

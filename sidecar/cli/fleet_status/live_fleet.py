@@ -34,9 +34,15 @@ class LiveFleet(FleetWatch):
     """
 
     def __init__(
-        self, peers: Sequence[PeerLike], domain: str, services: Sequence[str] = (),
-        issuers: Collection[str] = (), *, only: Collection[str] = (), quorum: Quorum | None = None,
-    ) -> None:  # fmt: skip
+        self,
+        peers: Sequence[PeerLike],
+        domain: str,
+        services: Sequence[str] = (),
+        issuers: Collection[str] = (),
+        *,
+        only: Collection[str] = (),
+        quorum: Quorum | None = None,
+    ) -> None:
         super().__init__(services)
         self.reader = CommandReader(peers, domain, services or only, issuers, quorum=quorum)
         self._peer_count = len(peers)

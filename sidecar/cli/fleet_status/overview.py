@@ -35,9 +35,19 @@ from sidecar.terminal import CliError
 DIGEST_DIGITS = 8
 OLD_FIGURES_MS = 5_000  # the table shows the age of older counts
 HEADERS = (
-    "instance", "service", "state", "epoch", "trust", "lease", "age", "policy", "enforcement",
-    "build", "denied", "reasons",
-)  # fmt: skip
+    "instance",
+    "service",
+    "state",
+    "epoch",
+    "trust",
+    "lease",
+    "age",
+    "policy",
+    "enforcement",
+    "build",
+    "denied",
+    "reasons",
+)
 
 EPOCHS_MAX = 16  # different epochs that are read; each pod could report another one
 
@@ -79,18 +89,22 @@ def print_fleet(
         raise CliError(f"fleet: no peer {what} {why}", terminal.UNAVAILABLE)
     found = [*seen.gaps, *problems.list_problems(seen.instances, seen.watch), *seen.warnings]
     if output == "json":
-        (terminal.print_json_line if one_line else terminal.print_json)({
-            "instances": [
-                {**one.row(), "enforcement": seen.enforcement.get(one.name)}
-                for one in seen.instances
-            ],
-            "failed": seen.failed,
-            "authorities": {one.name: describe_authority(one) for one in seen.watch.authorities},
-            "problems": found,
-            "complete": not seen.gaps and not seen.unread,
-            "left_out": seen.surplus,
-            **({"unreached": seen.unread} if seen.unread else {}),
-        })  # fmt: skip
+        (terminal.print_json_line if one_line else terminal.print_json)(
+            {
+                "instances": [
+                    {**one.row(), "enforcement": seen.enforcement.get(one.name)}
+                    for one in seen.instances
+                ],
+                "failed": seen.failed,
+                "authorities": {
+                    one.name: describe_authority(one) for one in seen.watch.authorities
+                },
+                "problems": found,
+                "complete": not seen.gaps and not seen.unread,
+                "left_out": seen.surplus,
+                **({"unreached": seen.unread} if seen.unread else {}),
+            }
+        )
     else:
         _print_table(seen, found)
     if seen.unread and not one_line:  # --watch goes on, so that it shows when the region is back
@@ -146,10 +160,16 @@ async def read_overview(
             warnings += await read_epoch_warnings(working, trust, beats)
             quorum = trust.body.quorum
             return Overview(
-                live.instances, watch, failed | live.failures, words, reader.gaps, reader.surplus,
-                is_unreadable=not working, warnings=warnings,
+                live.instances,
+                watch,
+                failed | live.failures,
+                words,
+                reader.gaps,
+                reader.surplus,
+                is_unreadable=not working,
+                warnings=warnings,
                 unread=regions.find_unreached(results, quorum, quorum.r),
-            )  # fmt: skip
+            )
         await asyncio.sleep(POLL_S)
 
 
@@ -241,8 +261,16 @@ def _cells(instance: Instance, enforcement: Enforcement | None) -> list[object]:
     if denied and instance.report_age_ms >= OLD_FIGURES_MS:
         denied += f" ({instance.report_age_ms // 1000} s ago)"
     return [
-        instance.name, row["service"], instance.state + (" (mirror)" if row["mirror"] else ""),
-        row["epoch"], row["trust"], None if is_silent else f"{row['lease_ms_left']} ms",
-        f"{instance.age_ms} ms", (instance.body.policy_sha256 or "")[:DIGEST_DIGITS] or None,
-        enforcement, row["build"], denied, " ".join(instance.reasons) or None,
-    ]  # fmt: skip
+        instance.name,
+        row["service"],
+        instance.state + (" (mirror)" if row["mirror"] else ""),
+        row["epoch"],
+        row["trust"],
+        None if is_silent else f"{row['lease_ms_left']} ms",
+        f"{instance.age_ms} ms",
+        (instance.body.policy_sha256 or "")[:DIGEST_DIGITS] or None,
+        enforcement,
+        row["build"],
+        denied,
+        " ".join(instance.reasons) or None,
+    ]

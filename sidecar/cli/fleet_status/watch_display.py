@@ -94,21 +94,32 @@ def _cells(row: Row) -> list[object]:
     holds = {True: "yes", False: "not yet", None: "not for it"}[row["holds"]]  # type: ignore[index]
     why = " ".join(reasons) + (f" ({', '.join(parts)})" if parts else "")
     return [
-        row["instance"], row["epoch"], str(policy)[:DIGEST_DIGITS] if policy else None,
-        row["state"], None if age_ms is None else f"{age_ms} ms", why.strip() or None,
+        row["instance"],
+        row["epoch"],
+        str(policy)[:DIGEST_DIGITS] if policy else None,
+        row["state"],
+        None if age_ms is None else f"{age_ms} ms",
+        why.strip() or None,
         "gone" if row["gone"] else holds,
-    ]  # fmt: skip
+    ]
 
 
 def _print_denials(view: FleetView) -> None:
     used = [one for one in view.denials if one.before.traffic.requests or one.after.requests]
     if any(one.after.requests for one in used):
         terminal.print_text()
-        terminal.table(DENIAL_HEADERS, [
-            [one.service, format_share(one.before.traffic), format_share(one.after),
-             one.result.value]
-            for one in used
-        ])  # fmt: skip
+        terminal.table(
+            DENIAL_HEADERS,
+            [
+                [
+                    one.service,
+                    format_share(one.before.traffic),
+                    format_share(one.after),
+                    one.result.value,
+                ]
+                for one in used
+            ],
+        )
     elif view.denials:
         terminal.print_text("note: no requests arrived, so denials were not compared", err=True)
 
@@ -130,15 +141,25 @@ class _JsonDisplay:
 
     def _print(self, event: str, view: FleetView) -> None:
         denials = [
-            {"service": one.service, "before": asdict(one.before.traffic),
-             "after": asdict(one.after), "result": one.result.value}
+            {
+                "service": one.service,
+                "before": asdict(one.before.traffic),
+                "after": asdict(one.after),
+                "result": one.result.value,
+            }
             for one in view.denials
-        ]  # fmt: skip
-        terminal.print_json_line({
-            "event": event, "epoch": view.number, "elapsed_ms": view.elapsed_ms,
-            "there": view.there, "missing": list(view.missing), "instances": list(view.rows),
-            "denials": denials,
-        })  # fmt: skip
+        ]
+        terminal.print_json_line(
+            {
+                "event": event,
+                "epoch": view.number,
+                "elapsed_ms": view.elapsed_ms,
+                "there": view.there,
+                "missing": list(view.missing),
+                "instances": list(view.rows),
+                "denials": denials,
+            }
+        )
 
 
 class _TextDisplay:

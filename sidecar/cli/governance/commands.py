@@ -65,22 +65,36 @@ governance.add_command(recover)
 
 def _source_options(command: Callable[..., None]) -> Callable[..., None]:
     for option in (
-        click.option("--url", "urls", multiple=True,
-                     help=f"URL at which an authority publishes its log. Repeat --url or --dir to "
-                          f"compare several copies.  [default: {DEFAULT_URL}]"),
-        click.option("--dir", "folders", multiple=True,
-                     type=click.Path(exists=True, file_okay=False, path_type=Path),
-                     help="Folder with a copy of the log files, such as a backup of the state "
-                          "folder. Can be repeated."),
-        click.option("--trust", "trust_file", type=FILE,
-                     help="Trust document with the public log keys.  [default: trust.file in "
-                          "--config]"),
-        click.option("--config", type=FILE,
-                     help="Configuration file of the authority (authority.yaml). With this file, "
-                          "the command also compares the log with the beats on the peers."),
+        click.option(
+            "--url",
+            "urls",
+            multiple=True,
+            help=f"URL at which an authority publishes its log. Repeat --url or --dir to "
+            f"compare several copies.  [default: {DEFAULT_URL}]",
+        ),
+        click.option(
+            "--dir",
+            "folders",
+            multiple=True,
+            type=click.Path(exists=True, file_okay=False, path_type=Path),
+            help="Folder with a copy of the log files, such as a backup of the state "
+            "folder. Can be repeated.",
+        ),
+        click.option(
+            "--trust",
+            "trust_file",
+            type=FILE,
+            help="Trust document with the public log keys.  [default: trust.file in --config]",
+        ),
+        click.option(
+            "--config",
+            type=FILE,
+            help="Configuration file of the authority (authority.yaml). With this file, "
+            "the command also compares the log with the beats on the peers.",
+        ),
         tls_options,
         output_option,
-    ):  # fmt: skip
+    ):
         command = option(command)
     return command
 
@@ -109,20 +123,36 @@ def log(context: click.Context, /, output: str, **options: Any) -> None:  # noqa
         print_json({"log": _log_json(check), "entries": shown})
         return
     headers = (
-        "index", "time", "what", "number", "digest", "enforcement", "signed by", "says it is",
+        "index",
+        "time",
+        "what",
+        "number",
+        "digest",
+        "enforcement",
+        "signed by",
+        "says it is",
         "about",
-    )  # fmt: skip
+    )
     table(headers, [_row(entry, named) for entry in entries])
 
 
 @governance.command(epilog=EXAMPLE)
 @_source_options
-@click.option("--checkpoint", "checkpoint_files", type=FILE, multiple=True,
-              help="File with an earlier checkpoint, which the log must contain. Can be "
-                   "repeated.")  # fmt: skip
-@click.option("--witness-url", "witness_urls", multiple=True, metavar="URL",
-              help="Let the witness at this URL cosign the checkpoint. It refuses if it has seen "
-                   "another history. Can be repeated.")  # fmt: skip
+@click.option(
+    "--checkpoint",
+    "checkpoint_files",
+    type=FILE,
+    multiple=True,
+    help="File with an earlier checkpoint, which the log must contain. Can be repeated.",
+)
+@click.option(
+    "--witness-url",
+    "witness_urls",
+    multiple=True,
+    metavar="URL",
+    help="Let the witness at this URL cosign the checkpoint. It refuses if it has seen "
+    "another history. Can be repeated.",
+)
 @click.pass_context
 def verify(context: click.Context, /, output: str, **options: Any) -> None:  # noqa: ANN401
     """Verify the log of an authority.
@@ -134,9 +164,16 @@ def verify(context: click.Context, /, output: str, **options: Any) -> None:  # n
     """
     check = _check_log(**options)
     if output == "json":
-        print_json({"result": check.result, "wrong": check.problem or None, "log": _log_json(check),
-                    "checked": check.checked, "unchecked": check.unchecked,
-                    "warnings": check.warnings})  # fmt: skip
+        print_json(
+            {
+                "result": check.result,
+                "wrong": check.problem or None,
+                "log": _log_json(check),
+                "checked": check.checked,
+                "unchecked": check.unchecked,
+                "warnings": check.warnings,
+            }
+        )
     else:
         size = 0 if check.head is None else check.head.size
         count = sum(entry.type in governed.KINDS for entry in _governance_entries(check))
@@ -148,9 +185,15 @@ def verify(context: click.Context, /, output: str, **options: Any) -> None:  # n
 
 
 def _check_log(
-    *, urls: Sequence[str], folders: Sequence[Path], trust_file: Path | None, config: Path | None,
-    tls: TlsFiles | None, checkpoint_files: Sequence[Path] = (), witness_urls: Sequence[str] = (),
-) -> LogCheck:  # fmt: skip
+    *,
+    urls: Sequence[str],
+    folders: Sequence[Path],
+    trust_file: Path | None,
+    config: Path | None,
+    tls: TlsFiles | None,
+    checkpoint_files: Sequence[Path] = (),
+    witness_urls: Sequence[str] = (),
+) -> LogCheck:
     trust, keys, sightings = _read_fleet(trust_file, config)
     sources = {
         url: log_source.url_source(url, tls) for url in urls or ([] if folders else [DEFAULT_URL])
@@ -316,20 +359,28 @@ def _enforcement(entry: StateChangeRecord, named: NamedObjects) -> str | None:
 
 def _entry_json(entry: StateChangeRecord, named: NamedObjects) -> dict[str, object]:
     return {
-        "index": entry.seq, "ts": entry.ts, "type": entry.type, **entry.detail,
+        "index": entry.seq,
+        "ts": entry.ts,
+        "type": entry.type,
+        **entry.detail,
         "signed_by": msgspec.to_builtins(_signers(entry, named)),
         "enforcement": _enforcement(entry, named),
-    }  # fmt: skip
+    }
 
 
 def _row(entry: StateChangeRecord, named: NamedObjects) -> list[object]:
     detail = entry.detail
     return [
-        entry.seq, format_time_ms(entry.ts), entry.type, detail.get("number"),
+        entry.seq,
+        format_time_ms(entry.ts),
+        entry.type,
+        detail.get("number"),
         " ".join(str(part)[:SHOWN] for part in _digests(detail.get("sha256"))),
-        _enforcement(entry, named), ", ".join(map(str, _signers(entry, named))) or None,
-        detail.get("requested_by") or None, _describe_entry(detail) or None,
-    ]  # fmt: skip
+        _enforcement(entry, named),
+        ", ".join(map(str, _signers(entry, named))) or None,
+        detail.get("requested_by") or None,
+        _describe_entry(detail) or None,
+    ]
 
 
 def _digests(value: object) -> Iterator[object]:

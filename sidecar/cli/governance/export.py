@@ -31,12 +31,22 @@ _NO_TIME = Period(0, 0)  # the lists of instances are copied, but not read
 
 
 @click.command(epilog=EXAMPLE)
-@click.option("-O", "out", type=FOLDER, required=True, metavar="FOLDER",
-              help="Folder to create. It must be new or empty.")  # fmt: skip
-@click.option("--from", "source", metavar="FOLDER|URL",
-              help="State folder of an authority, a backup of it, or the URL of the status port "
-                   "of a running authority.  [default: state.dir in --config if it is on this "
-                   "machine, otherwise listen.status]")  # fmt: skip
+@click.option(
+    "-O",
+    "out",
+    type=FOLDER,
+    required=True,
+    metavar="FOLDER",
+    help="Folder to create. It must be new or empty.",
+)
+@click.option(
+    "--from",
+    "source",
+    metavar="FOLDER|URL",
+    help="State folder of an authority, a backup of it, or the URL of the status port "
+    "of a running authority.  [default: state.dir in --config if it is on this "
+    "machine, otherwise listen.status]",
+)
 @peer_options
 @text_output_option
 @click.pass_context

@@ -65,9 +65,14 @@ def instances(
 
 def _row(one: ListedInstance) -> list[object]:
     return [
-        one.instance, one.service, one.version, format_time_ms(one.first_report_ms),
-        format_time_ms(one.last_report_ms), len(one.logs), sum(log.size for log in one.logs),
-    ]  # fmt: skip
+        one.instance,
+        one.service,
+        one.version,
+        format_time_ms(one.first_report_ms),
+        format_time_ms(one.last_report_ms),
+        len(one.logs),
+        sum(log.size for log in one.logs),
+    ]
 
 
 def _instance_json(one: ListedInstance) -> dict[str, object]:

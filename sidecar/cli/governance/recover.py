@@ -87,23 +87,44 @@ class Outcome:
 
 @click.command(epilog=EXAMPLES)
 @peer_options
-@click.option("--from", "sources", multiple=True, metavar="FOLDER|URL",
-              help="Another copy of the log: a backup of the state folder, a copy of the public "
-                   "files, or the URL of a server that has them. Can be repeated.")  # fmt: skip
-@click.option("--accept-loss", is_flag=True,
-              help="If no copy has all records, begin the next generation of the log. Its first "
-                   "record says what was lost.")  # fmt: skip
-@click.option("--reason", default="no copy of the log was found", show_default=True,
-              help="Text for auditors, in the record of the loss.")  # fmt: skip
-@click.option("--key", "key_file", type=FILE,
-              help="The log key, which signs the record of the loss.  [default: keys.log in "
-                   "--config]")  # fmt: skip
+@click.option(
+    "--from",
+    "sources",
+    multiple=True,
+    metavar="FOLDER|URL",
+    help="Another copy of the log: a backup of the state folder, a copy of the public "
+    "files, or the URL of a server that has them. Can be repeated.",
+)
+@click.option(
+    "--accept-loss",
+    is_flag=True,
+    help="If no copy has all records, begin the next generation of the log. Its first "
+    "record says what was lost.",
+)
+@click.option(
+    "--reason",
+    default="no copy of the log was found",
+    show_default=True,
+    help="Text for auditors, in the record of the loss.",
+)
+@click.option(
+    "--key",
+    "key_file",
+    type=FILE,
+    help="The log key, which signs the record of the loss.  [default: keys.log in --config]",
+)
 @tls_options
 @text_output_option
 def recover(
-    *, options: PeerOptions, sources: tuple[str, ...], accept_loss: bool, reason: str,
-    key_file: Path | None, tls: TlsFiles | None, output: str,
-) -> None:  # fmt: skip
+    *,
+    options: PeerOptions,
+    sources: tuple[str, ...],
+    accept_loss: bool,
+    reason: str,
+    key_file: Path | None,
+    tls: TlsFiles | None,
+    output: str,
+) -> None:
     """Let an authority continue after its log has lost records.
 
     An authority fetches missing records from the peers by itself. Use this command if it reports
@@ -131,11 +152,22 @@ def recover(
     quorum, again = fleet.trust.body.quorum, (*FLEET_OPTIONS, "--from")
     reach = Reach({**fleet.results, **failures}, quorum, quorum.w, ("governance", "recover"), again)
     if output == "json":
-        terminal.print_json({"logs": [
-            {"result": one.result, "origin": one.head.origin, "size": one.head.size,
-             "root": one.head.root, "signing": one.is_signing, "detail": one.text}
-            for one in outcomes
-        ], **reach.as_json()})  # fmt: skip
+        terminal.print_json(
+            {
+                "logs": [
+                    {
+                        "result": one.result,
+                        "origin": one.head.origin,
+                        "size": one.head.size,
+                        "root": one.head.root,
+                        "signing": one.is_signing,
+                        "detail": one.text,
+                    }
+                    for one in outcomes
+                ],
+                **reach.as_json(),
+            }
+        )
     else:
         lines = [f"{one.result}: {one.head.origin}: {one.text}" for one in outcomes]
         terminal.print_text(*lines or ["the peers know no governance log, so nothing is missing"])
@@ -192,9 +224,12 @@ async def _recover(
 
 
 async def _give_up(
-    fleet: PeerLogs, log: PeerLog, required: Sequence[LogHead], found: Sequence[LogHead],
+    fleet: PeerLogs,
+    log: PeerLog,
+    required: Sequence[LogHead],
+    found: Sequence[LogHead],
     request: Request,
-) -> Outcome:  # fmt: skip
+) -> Outcome:
     """Begin the next generation of a log if the user accepts the loss, or say how to do so."""
     domain = fleet.trust.domain
     empty = LogHead(origin=governance.origin(domain, log.key), size=0, root=merkle.EMPTY_ROOT.hex())
@@ -281,11 +316,16 @@ def _begin_generation(
     origin = governance.origin(domain, key.key_id, generation)
     line = canonical.dump(
         StateChangeRecord(
-            boot=fresh_bytes(8).hex(), inst=origin, prev=record.FIRST_PREV, seq=0, v=1,
-            ts=clock.now().wall, type="gap",
+            boot=fresh_bytes(8).hex(),
+            inst=origin,
+            prev=record.FIRST_PREV,
+            seq=0,
+            v=1,
+            ts=clock.now().wall,
+            type="gap",
             detail={**governance_history.about_log(lost, key.key_id, reason)},
         )
-    )  # fmt: skip
+    )
     root = merkle.leaf_hash(line)
     signed = checkpoints.sign_checkpoint(Checkpoint(origin, 1, root), key)
     return LogCopy(signed.encode(), LogHead(origin=origin, size=1, root=root.hex()), [line])

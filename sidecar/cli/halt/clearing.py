@@ -68,9 +68,14 @@ def print_preview(
 
 
 def publish_clear(
-    target: PeerTarget, found: PeerOrders, members: Sequence[Member], order: Order,
-    keys: Sequence[Signer], *, output: str,
-) -> None:  # fmt: skip
+    target: PeerTarget,
+    found: PeerOrders,
+    members: Sequence[Member],
+    order: Order,
+    keys: Sequence[Signer],
+    *,
+    output: str,
+) -> None:
     """Publish a signed clear. The keys, if there are any, sign a compaction that is due.
 
     Raises:
@@ -83,9 +88,13 @@ def publish_clear(
     undo, others = None, [one for one in found.orders.active if one is not halt]
     if halt is not None:
         undo = format_command(
-            "halt", "--scope", str(halt.body.scope), "--reason", halt.body.reason,
+            "halt",
+            "--scope",
+            str(halt.body.scope),
+            "--reason",
+            halt.body.reason,
             keys=("halt", trust.role_keys(Role.HALT).threshold),
-        )  # fmt: skip
+        )
     fields: dict[str, object] = {"clear_id": order.body.halt_id, "clears": halt_id}
     if output == "json":
         fields["undo"] = undo

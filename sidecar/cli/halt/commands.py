@@ -28,10 +28,14 @@ REASON = click.option(
     required=True,
     help="Reason for the halt, as free text. The signed halt contains this text.",
 )
-REQUESTED_BY = click.option("--by", default="operator", show_default=True,
-                            help="Name of the person or system that asks for this. The text is "
-                                 "signed with the halt or clear. Commands show it as \"says it "
-                                 "is\", apart from the keys that signed.")  # fmt: skip
+REQUESTED_BY = click.option(
+    "--by",
+    default="operator",
+    show_default=True,
+    help="Name of the person or system that asks for this. The text is "
+    'signed with the halt or clear. Commands show it as "says it '
+    'is", apart from the keys that signed.',
+)
 
 HALT_EXAMPLE = """\b
 Example:
@@ -57,13 +61,21 @@ Example:
 @peer_options
 @key_option
 @REASON
-@click.option("--scope", default="global", show_default=True, metavar="KIND[:NAME]",
-              help="What to stop: global for all traffic, service:NAME, instance:NAME, route:NAME, "
-                   "model:NAME, tool:NAME or tenant:NAME. `drill` makes a test halt, which stops "
-                   "nothing.")  # fmt: skip
-@click.option("--force", is_flag=True,
-              help="Halt a route even if the signed route table does not have it, or a tool even "
-                   "if running processes are too old for that.")  # fmt: skip
+@click.option(
+    "--scope",
+    default="global",
+    show_default=True,
+    metavar="KIND[:NAME]",
+    help="What to stop: global for all traffic, service:NAME, instance:NAME, route:NAME, "
+    "model:NAME, tool:NAME or tenant:NAME. `drill` makes a test halt, which stops "
+    "nothing.",
+)
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Halt a route even if the signed route table does not have it, or a tool even "
+    "if running processes are too old for that.",
+)
 @REQUESTED_BY
 @output_option
 def halt(
@@ -104,24 +116,48 @@ def halt(
 @click.command(epilog=CLEAR_EXAMPLE)
 @click.argument("halt_id", required=False)
 @peer_options
-@click.option("--key", "keys", multiple=True, metavar="FILE|exec:COMMAND",
-              help="Private resume key to sign with: a key file, or `exec:COMMAND` for a command "
-                   "that signs. Repeat the option to sign with several keys.")  # fmt: skip
-@click.option("--draft", type=click.Path(dir_okay=False, path_type=Path), metavar="FILE",
-              help="Sign nothing, but write the clear to FILE for `epochgate sign` and `epochgate "
-                   "publish`. This needs no key.")  # fmt: skip
-@click.option("--quarantine", "is_quarantine", is_flag=True,
-              help="End the quarantine of all sidecars, if it has one cause.")  # fmt: skip
-@click.option("--sidecar", "sidecars", multiple=True, metavar="URL|DIR",
-              help="Status port or state folder of a quarantined sidecar whose status reports do "
-                   "not name its evidence. Separate several by commas, or repeat the "
-                   "option.")  # fmt: skip
-@click.option("--compact", is_flag=True,
-              help="End no halt, but replace all halts that have ended, their clears and old test "
-                   "halts by one signed document.")  # fmt: skip
-@click.option("--force", is_flag=True,
-              help="With --compact, sign although running sidecars or authorities are too old to "
-                   "read this document.")  # fmt: skip
+@click.option(
+    "--key",
+    "keys",
+    multiple=True,
+    metavar="FILE|exec:COMMAND",
+    help="Private resume key to sign with: a key file, or `exec:COMMAND` for a command "
+    "that signs. Repeat the option to sign with several keys.",
+)
+@click.option(
+    "--draft",
+    type=click.Path(dir_okay=False, path_type=Path),
+    metavar="FILE",
+    help="Sign nothing, but write the clear to FILE for `epochgate sign` and `epochgate "
+    "publish`. This needs no key.",
+)
+@click.option(
+    "--quarantine",
+    "is_quarantine",
+    is_flag=True,
+    help="End the quarantine of all sidecars, if it has one cause.",
+)
+@click.option(
+    "--sidecar",
+    "sidecars",
+    multiple=True,
+    metavar="URL|DIR",
+    help="Status port or state folder of a quarantined sidecar whose status reports do "
+    "not name its evidence. Separate several by commas, or repeat the "
+    "option.",
+)
+@click.option(
+    "--compact",
+    is_flag=True,
+    help="End no halt, but replace all halts that have ended, their clears and old test "
+    "halts by one signed document.",
+)
+@click.option(
+    "--force",
+    is_flag=True,
+    help="With --compact, sign although running sidecars or authorities are too old to "
+    "read this document.",
+)
 @click.option(
     "--reason",
     default="no reason given",
@@ -131,10 +167,17 @@ def halt(
 @output_option
 def clear(
     *,
-    halt_id: str | None, is_quarantine: bool, compact: bool, force: bool,
-    sidecars: tuple[str, ...], options: PeerOptions, keys: tuple[str, ...], draft: Path | None,
-    output: str, **said: str,
-) -> None:  # fmt: skip
+    halt_id: str | None,
+    is_quarantine: bool,
+    compact: bool,
+    force: bool,
+    sidecars: tuple[str, ...],
+    options: PeerOptions,
+    keys: tuple[str, ...],
+    draft: Path | None,
+    output: str,
+    **said: str,
+) -> None:
     """End a halt or a quarantine.
 
     HALT_ID is the ID of a halt, which `epochgate halts` lists, or the ID of a quarantine, which

@@ -47,9 +47,14 @@ Quoted = dict[str, int | None]  # name -> milliseconds until it quoted, or None
 @peer_options
 @key_option
 @click.option("--service", help="Check only the sidecars of this service.  [default: all services]")
-@click.option("--timeout", "timeout_ms", default="10s", show_default=True, type=DURATION,
-              help="Maximum time to wait for the answers of the sidecars, such as "
-                   "10s.")  # fmt: skip
+@click.option(
+    "--timeout",
+    "timeout_ms",
+    default="10s",
+    show_default=True,
+    type=DURATION,
+    help="Maximum time to wait for the answers of the sidecars, such as 10s.",
+)
 @output_option
 def halt_check(
     *,

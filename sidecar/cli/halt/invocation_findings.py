@@ -120,9 +120,12 @@ def _add_model(found: _Findings, value: str, files: ServiceFiles, body: PolicyBo
 
 
 def _route_findings(
-    halted: frozenset[bytes], sources: Sources, body: PolicyBody, header: str | None,
+    halted: frozenset[bytes],
+    sources: Sources,
+    body: PolicyBody,
+    header: str | None,
     listed: ServedModels | None,
-) -> Iterator[tuple[bool, str]]:  # fmt: skip
+) -> Iterator[tuple[bool, str]]:
     """Yield whether each finding about one route is a warning, and its text."""
     stopped = [] if listed is None else _stopped_names(halted, listed, sources.spelling)
     if listed is not None and listed.only is not None:

@@ -52,16 +52,26 @@ _EFFECT_HEADERS = ("log", "obeyed", "delay", "resumed", "refused", "cut", "passe
 
 @click.command(epilog=EXAMPLE)
 @peer_options
-@click.option("--audit", "logs", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
-              help="Folder with audit logs or exports, at any depth. The command shows what each "
-                   "halt did in them. Can be repeated.")  # fmt: skip
+@click.option(
+    "--audit",
+    "logs",
+    type=EXISTING_FOLDER,
+    multiple=True,
+    metavar="FOLDER",
+    help="Folder with audit logs or exports, at any depth. The command shows what each "
+    "halt did in them. Can be repeated.",
+)
 @GOVERNANCE
 @period_options
 @output_option
 def halts(
-    *, options: PeerOptions, logs: tuple[Path, ...], governance_folders: tuple[Path, ...],
-    period: Period, output: str,
-) -> None:  # fmt: skip
+    *,
+    options: PeerOptions,
+    logs: tuple[Path, ...],
+    governance_folders: tuple[Path, ...],
+    period: Period,
+    output: str,
+) -> None:
     """List all halts, oldest first, with their clears and who signed them.
 
     The list includes cleared halts. It also includes test halts, which stop nothing. The peers keep

@@ -80,8 +80,10 @@ def print_outcome(order: Order, outcome: Outcome, output: str) -> None:
             need = outcome.trust.role_keys(Role.RESUME).threshold
             terminal.print_text(
                 f"To end the halt, write a draft, get it signed with {need} resume keys, and "
-                "publish it:", *(f"  {step}" for step in steps), err=True,
-            )  # fmt: skip
+                "publish it:",
+                *(f"  {step}" for step in steps),
+                err=True,
+            )
             heading = f"Or, with {need} resume keys on this machine:"
         terminal.print_text(heading, f"  {undo}", err=True)
     reach.check("halt", "whose sidecars go on serving")

@@ -68,9 +68,13 @@ def clear_quarantine(
     """
     found, members = target.run(lambda peers: read_fleet(peers, target.trust))
     publish_clears(
-        target, found, find_evidence(found, members, request, sidecars), request, keys,
+        target,
+        found,
+        find_evidence(found, members, request, sidecars),
+        request,
+        keys,
         output=output,
-    )  # fmt: skip
+    )
 
 
 def check_all_read(found: PeerOrders, command: str = "clear") -> None:

@@ -25,9 +25,13 @@ _VALUE = (
     "printable ASCII without commas, of at most 256 characters",
 )
 _VALUE_RULES = {
-    "service": _NAME, "route": _NAME, "instance": _INSTANCE, "model": _VALUE, "tenant": _VALUE,
+    "service": _NAME,
+    "route": _NAME,
+    "instance": _INSTANCE,
+    "model": _VALUE,
+    "tenant": _VALUE,
     "tool": _VALUE,
-}  # fmt: skip
+}
 _EFFECTS = {
     "global": "every sidecar",
     "service": "every sidecar of service {}",

@@ -58,46 +58,108 @@ Examples:
 
 @click.command(epilog=EXAMPLES)
 @click.argument("target", metavar="FOLDER", type=FOLDER)
-@click.option("--domain", type=option_values.name, show_default="the name of FOLDER",
-              help="Name of the fleet. Every signed object contains this name.")  # fmt: skip
-@click.option("--peer", "peers", multiple=True, metavar="URL", show_default="three new servers",
-              help="URL of a Redis or Valkey server that you run. Repeat the option for each "
-                   "peer.")  # fmt: skip
-@click.option("--service", "services", multiple=True, metavar="NAME", show_default="model",
-              help="Name of a service that gets a sidecar. Can be repeated.")  # fmt: skip
-@click.option("--policy", type=option_values.policy_name, metavar="NAME", show_default="openai",
-              shell_complete=option_values.complete_policy_name,
-              help=f"Ready-made policy to start from: {', '.join(READY_MADE)}.")  # fmt: skip
-@click.option("--port", type=click.IntRange(1, _PORT_MAX), metavar="PORT",
-              show_default="the usual port of such a service",
-              help="Port of 127.0.0.1 on which each service listens.")  # fmt: skip
-@click.option("--for", "platform", type=click.Choice(list(PLATFORMS), case_sensitive=False),
-              default="local", show_default=True,
-              help="How the processes run. With `local`, you start them in a shell. With `helm`, a "
-                   "chart adds the sidecar to all pods of a namespace. With `kubernetes`, you get "
-                   "manifests that contain the sidecar.")  # fmt: skip
-@click.option("--namespace", "namespaces", multiple=True, metavar="NAME", show_default="models",
-              help="With --platform helm, a namespace whose pods get a sidecar. Can be "
-                   "repeated.")  # fmt: skip
-@click.option("--listen", type=option_values.address, metavar="[HOST:]PORT",
-              show_default=f"{specs.INBOUND} if its ports are free",
-              help="Address on which the sidecar accepts requests. Status ports and new peers use "
-                   "ports from PORT+10 to PORT+22.")  # fmt: skip
-@click.option("--region", type=option_values.name, default="default", show_default=True,
-              help="Region of the sidecars. An epoch can be limited to regions.")  # fmt: skip
-@click.option("--image", default=IMAGE, show_default=True, type=option_values.image,
-              help="Container image of Epochgate, for Compose, Kubernetes and Helm.")  # fmt: skip
-@click.option("--when-full", type=click.Choice(WHEN_FULL, case_sensitive=False),
-              show_default=WHEN_FULL[0],
-              help="What a sidecar does when its audit log has used up its budget and no sink has "
-                   "a copy: `close` keeps all records and denies requests, `prune` deletes the "
-                   "oldest records.")  # fmt: skip
+@click.option(
+    "--domain",
+    type=option_values.name,
+    show_default="the name of FOLDER",
+    help="Name of the fleet. Every signed object contains this name.",
+)
+@click.option(
+    "--peer",
+    "peers",
+    multiple=True,
+    metavar="URL",
+    show_default="three new servers",
+    help="URL of a Redis or Valkey server that you run. Repeat the option for each peer.",
+)
+@click.option(
+    "--service",
+    "services",
+    multiple=True,
+    metavar="NAME",
+    show_default="model",
+    help="Name of a service that gets a sidecar. Can be repeated.",
+)
+@click.option(
+    "--policy",
+    type=option_values.policy_name,
+    metavar="NAME",
+    show_default="openai",
+    shell_complete=option_values.complete_policy_name,
+    help=f"Ready-made policy to start from: {', '.join(READY_MADE)}.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, _PORT_MAX),
+    metavar="PORT",
+    show_default="the usual port of such a service",
+    help="Port of 127.0.0.1 on which each service listens.",
+)
+@click.option(
+    "--for",
+    "platform",
+    type=click.Choice(list(PLATFORMS), case_sensitive=False),
+    default="local",
+    show_default=True,
+    help="How the processes run. With `local`, you start them in a shell. With `helm`, a "
+    "chart adds the sidecar to all pods of a namespace. With `kubernetes`, you get "
+    "manifests that contain the sidecar.",
+)
+@click.option(
+    "--namespace",
+    "namespaces",
+    multiple=True,
+    metavar="NAME",
+    show_default="models",
+    help="With --platform helm, a namespace whose pods get a sidecar. Can be repeated.",
+)
+@click.option(
+    "--listen",
+    type=option_values.address,
+    metavar="[HOST:]PORT",
+    show_default=f"{specs.INBOUND} if its ports are free",
+    help="Address on which the sidecar accepts requests. Status ports and new peers use "
+    "ports from PORT+10 to PORT+22.",
+)
+@click.option(
+    "--region",
+    type=option_values.name,
+    default="default",
+    show_default=True,
+    help="Region of the sidecars. An epoch can be limited to regions.",
+)
+@click.option(
+    "--image",
+    default=IMAGE,
+    show_default=True,
+    type=option_values.image,
+    help="Container image of Epochgate, for Compose, Kubernetes and Helm.",
+)
+@click.option(
+    "--when-full",
+    type=click.Choice(WHEN_FULL, case_sensitive=False),
+    show_default=WHEN_FULL[0],
+    help="What a sidecar does when its audit log has used up its budget and no sink has "
+    "a copy: `close` keeps all records and denies requests, `prune` deletes the "
+    "oldest records.",
+)
 @click.option("-y", "--yes", is_flag=True, help="Use the defaults instead of asking on a terminal.")
 def init(  # noqa: PLR0913, one argument for each option
-    *, target: Path, domain: str | None, peers: tuple[str, ...], services: tuple[str, ...],
-    policy: str | None, port: int | None, platform: str, listen: Address | None, region: str,
-    image: str, namespaces: tuple[str, ...], when_full: str | None, yes: bool,
-) -> None:  # fmt: skip
+    *,
+    target: Path,
+    domain: str | None,
+    peers: tuple[str, ...],
+    services: tuple[str, ...],
+    policy: str | None,
+    port: int | None,
+    platform: str,
+    listen: Address | None,
+    region: str,
+    image: str,
+    namespaces: tuple[str, ...],
+    when_full: str | None,
+    yes: bool,
+) -> None:
     """Create the keys and all files of a fleet in FOLDER, and print the next commands.
 
     On a terminal, the command asks for the domain, the peers, the services and what happens when an
@@ -242,13 +304,18 @@ def _write_completely(plan: Plan, platform: Platform) -> None:
 def _print_result(plan: Plan, platform: Platform) -> None:
     commands = [f"cd {shlex.quote(str(plan.folder))}", *folder.next_commands(plan, platform)]
     terminal.print_text(
-        f"Created the domain {plan.domain} in {plan.folder}:", "",
+        f"Created the domain {plan.domain} in {plan.folder}:",
+        "",
         *(f"  {line}" for line in folder.describe_files(plan, platform)),
         *([] if plan.models is None else ["", f"Models: {plan.models.describe()}"]),
-        "", "Before production:", "",
+        "",
+        "Before production:",
+        "",
         *(f"  - {step}" for step in folder.remaining_steps(plan, platform)),
-        "", *folder.requirements(plan, platform),
-        "Then run these commands. README.md in the folder explains them, and how to stop:", "",
+        "",
+        *folder.requirements(plan, platform),
+        "Then run these commands. README.md in the folder explains them, and how to stop:",
+        "",
         # Without the comments, which zsh would run as commands when they are pasted.
         *(f"  {line}" for line in commands if not line.startswith("#")),
-    )  # fmt: skip
+    )

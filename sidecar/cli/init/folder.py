@@ -169,16 +169,36 @@ def remaining_steps(plan: Plan, platform: Platform) -> list[str]:
 
 def _readme(plan: Plan, platform: Platform) -> str:
     lines = [
-        f"# Epochgate for the domain {plan.domain}", "",
-        "```", *describe_files(plan, platform), "```", "",
+        f"# Epochgate for the domain {plan.domain}",
+        "",
+        "```",
+        *describe_files(plan, platform),
+        "```",
+        "",
         "Git ignores the keys and passwords, so back them up in another way. Commands also work "
         "in a clone, unless they need a key or a password that you have not restored there. "
         "`epochgate epoch plan` shows how the fleet differs from the files; see "
-        "`epochgate examples docs/operate/git.md`.", "",
-        "## Start", "", *requirements(plan, platform),
-        "Then run these commands in this folder:", "",
-        "```sh", *next_commands(plan, platform), "```", "",
-        "## Stop", "", "In the same terminal:", "", "```sh", platform.stop, "```", "",
-        "## Before production", "", *(f"- {step}" for step in remaining_steps(plan, platform)),
-    ]  # fmt: skip
+        "`epochgate examples docs/operate/git.md`.",
+        "",
+        "## Start",
+        "",
+        *requirements(plan, platform),
+        "Then run these commands in this folder:",
+        "",
+        "```sh",
+        *next_commands(plan, platform),
+        "```",
+        "",
+        "## Stop",
+        "",
+        "In the same terminal:",
+        "",
+        "```sh",
+        platform.stop,
+        "```",
+        "",
+        "## Before production",
+        "",
+        *(f"- {step}" for step in remaining_steps(plan, platform)),
+    ]
     return "\n".join(lines) + "\n"

@@ -33,9 +33,14 @@ _BURSTABLE = (
 
 @click.command(epilog=EXAMPLE)
 @click.option(
-    "-f", "--filename", "files", type=_INPUT, multiple=True, required=True,
+    "-f",
+    "--filename",
+    "files",
+    type=_INPUT,
+    multiple=True,
+    required=True,
     help="File with Kubernetes manifests, or - for standard input. Can be repeated.",
-)  # fmt: skip
+)
 @click.option(
     "--template",
     "template_file",
@@ -48,13 +53,19 @@ _BURSTABLE = (
     help="How connections reach the sidecar.  [default: by the labels of the namespace]",
 )
 @click.option(
-    "-n", "--namespace", metavar="NAME", default="",
+    "-n",
+    "--namespace",
+    metavar="NAME",
+    default="",
     help="Namespace of the objects that name none.  [default: the current one of kubectl]",
-)  # fmt: skip
+)
 @click.option(
-    "--system-namespace", metavar="NAME", default=names.SYSTEM_NAMESPACE, show_default=True,
+    "--system-namespace",
+    metavar="NAME",
+    default=names.SYSTEM_NAMESPACE,
+    show_default=True,
     help="Namespace in which the Helm chart is installed.",
-)  # fmt: skip
+)
 @kubectl.kube_context_option
 def inject(
     files: tuple[Path, ...],

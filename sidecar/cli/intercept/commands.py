@@ -198,10 +198,13 @@ def _is_installed() -> bool:
 
 def _finding_json(finding: nftables.RuleComparison) -> dict[str, object]:
     return {
-        "where": finding.place, "rule": finding.name, "ok": finding.is_same,
-        "wanted": finding.wanted, "found": finding.found,
+        "where": finding.place,
+        "rule": finding.name,
+        "ok": finding.is_same,
+        "wanted": finding.wanted,
+        "found": finding.found,
         "would_pass": None if finding.is_same else finding.passes_without,
-    }  # fmt: skip
+    }
 
 
 def _row(finding: nftables.RuleComparison) -> Sequence[object]:
@@ -227,9 +230,14 @@ def _run_nft(*arguments: str, script: str | None = None) -> str:
         raise CliError("nft: not found; install the package nftables", UNAVAILABLE)
     try:
         done = subprocess.run(  # noqa: S603 (fixed words, no shell)
-            [path, *arguments], input=script, capture_output=True, text=True, timeout=TIMEOUT_S,
-            check=False, env={"LC_ALL": "C", "PATH": _PLACES},
-        )  # fmt: skip
+            [path, *arguments],
+            input=script,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+            check=False,
+            env={"LC_ALL": "C", "PATH": _PLACES},
+        )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise CliError(f"nft: {path}: {error}; does it run on its own?", UNAVAILABLE) from None
     if done.returncode == 0:

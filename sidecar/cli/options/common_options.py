@@ -96,6 +96,10 @@ def text_output_option(command: F) -> F:
 
 def _output_option(default: str) -> Callable[[F], F]:
     return click.option(
-        "-o", "--output", "output", type=_Format(default), default=default,
+        "-o",
+        "--output",
+        "output",
+        type=_Format(default),
+        default=default,
         help="Output format. `table` and `text` both select the default, which is for people.",
-    )  # fmt: skip
+    )

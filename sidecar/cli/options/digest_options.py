@@ -59,16 +59,32 @@ class _Model(click.ParamType[tuple[str, str]]):
 def runtime_options(command: F) -> F:
     """Add --code-sha256, --config-sha256, --image-digest and --model, all of them repeatable."""
     for option, kind, text in (
-        ("--model", _Model(), "Digest that a model file or folder must have on every sidecar. NAME "
-                              "is its name in integrity.files of the sidecar configuration. Repeat "
-                              "the option for each file or folder."),
-        ("--image-digest", str, "Digest of the container image from which every sidecar must run. "
-                                "Repeat the option to accept several images."),
-        ("--config-sha256", _Digest(), "Digest of the configuration that every sidecar must have. "
-                                           "Repeat the option to accept several configurations."),
-        ("--code-sha256", _Digest(), "Digest of the Epochgate code that every sidecar must run. "
-                                         "Repeat the option to accept several versions."),
-    ):  # fmt: skip
+        (
+            "--model",
+            _Model(),
+            "Digest that a model file or folder must have on every sidecar. NAME "
+            "is its name in integrity.files of the sidecar configuration. Repeat "
+            "the option for each file or folder.",
+        ),
+        (
+            "--image-digest",
+            str,
+            "Digest of the container image from which every sidecar must run. "
+            "Repeat the option to accept several images.",
+        ),
+        (
+            "--config-sha256",
+            _Digest(),
+            "Digest of the configuration that every sidecar must have. "
+            "Repeat the option to accept several configurations.",
+        ),
+        (
+            "--code-sha256",
+            _Digest(),
+            "Digest of the Epochgate code that every sidecar must run. "
+            "Repeat the option to accept several versions.",
+        ),
+    ):
         command = click.option(option, multiple=True, type=kind, help=text)(command)
     return command
 

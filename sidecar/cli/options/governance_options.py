@@ -56,19 +56,27 @@ class GovernanceOptions:
 
 
 GOVERNANCE = click.option(
-    "--governance", "governance_folders", type=EXISTING_FOLDER, multiple=True, metavar="FOLDER",
+    "--governance",
+    "governance_folders",
+    type=EXISTING_FOLDER,
+    multiple=True,
+    metavar="FOLDER",
     help="State folder of an authority, a backup of it, or the output of `epochgate governance "
-         "export`. Repeat the option for each authority.",
-)  # fmt: skip
+    "export`. Repeat the option for each authority.",
+)
 
 
 def governance_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add --governance and --trust, passed as one `GovernanceOptions` named `governance`."""
 
     @GOVERNANCE
-    @click.option("--trust", "trust_file", type=FILE,
-                  help="Trust document with the public keys of the fleet, in any version. The "
-                       "records of the authorities are verified with it.")  # fmt: skip
+    @click.option(
+        "--trust",
+        "trust_file",
+        type=FILE,
+        help="Trust document with the public keys of the fleet, in any version. The "
+        "records of the authorities are verified with it.",
+    )
     @functools.wraps(command)
     def resolved(
         *, governance_folders: tuple[Path, ...], trust_file: Path | None, **rest: object

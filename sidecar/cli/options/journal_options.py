@@ -42,10 +42,13 @@ _TRAFFIC = re.compile(r"bytes_from_(?:client|service)=[0-9]{1,20}")  # in the ou
 
 
 KEYS = click.option(
-    "--key", "keys", multiple=True, metavar="VKEY",
+    "--key",
+    "keys",
+    multiple=True,
+    metavar="VKEY",
     help="Public key of the log, in the format NAME+ID+BASE64. Repeat the option for each log of a "
-         "sidecar with several workers.  [default: log.vkey in the folder of the log]",
-)  # fmt: skip
+    "sidecar with several workers.  [default: log.vkey in the folder of the log]",
+)
 KEY_FILE = click.option(
     "--key-file",
     type=EXISTING_FILE,
@@ -151,10 +154,14 @@ def _annotations(entry: DecisionRecord) -> Iterator[str]:
     others.pop(GRPC_ANNOTATION, None)  # it stands in place of the method
     others.pop("traceparent", None)
     for name, key in (
-        ("model", MODEL_ANNOTATION), ("served", SERVED_MODEL_ANNOTATION),
-        ("rpc", RPC_METHOD_ANNOTATION), ("tool", TOOL_ANNOTATION), ("runs", RUNS_ANNOTATION),
-        ("caller", CALLER_ANNOTATION), ("test", TEST_ANNOTATION),
-    ):  # fmt: skip
+        ("model", MODEL_ANNOTATION),
+        ("served", SERVED_MODEL_ANNOTATION),
+        ("rpc", RPC_METHOD_ANNOTATION),
+        ("tool", TOOL_ANNOTATION),
+        ("runs", RUNS_ANNOTATION),
+        ("caller", CALLER_ANNOTATION),
+        ("test", TEST_ANNOTATION),
+    ):
         if key in others:
             yield f"{name}={quote(others.pop(key))}"
     if others:

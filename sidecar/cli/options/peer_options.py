@@ -112,15 +112,26 @@ def find_trust_file(trust_file: Path | None, config: Path | None) -> Path | None
 def peer_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add --trust, --config and --peer, passed as one `PeerOptions` named `options`."""
 
-    @click.option("--trust", "trust_file", type=FILE,
-                  help="Trust document with the public keys of the fleet.  [default: trust.file in "
-                       "--config]")  # fmt: skip
-    @click.option("--config", type=FILE,
-                  help="Configuration file of the authority (authority.yaml), which contains the "
-                       "addresses of the peers and the path of the trust document.")  # fmt: skip
-    @click.option("--peer", "peers", multiple=True, metavar="URL",
-                  help="URL of a Redis peer, such as redis://host:6379/0. Repeat the option for "
-                       "each peer. Use --peer and --trust together, or use --config.")  # fmt: skip
+    @click.option(
+        "--trust",
+        "trust_file",
+        type=FILE,
+        help="Trust document with the public keys of the fleet.  [default: trust.file in --config]",
+    )
+    @click.option(
+        "--config",
+        type=FILE,
+        help="Configuration file of the authority (authority.yaml), which contains the "
+        "addresses of the peers and the path of the trust document.",
+    )
+    @click.option(
+        "--peer",
+        "peers",
+        multiple=True,
+        metavar="URL",
+        help="URL of a Redis peer, such as redis://host:6379/0. Repeat the option for "
+        "each peer. Use --peer and --trust together, or use --config.",
+    )
     @functools.wraps(command)
     def resolved(
         *,
@@ -137,10 +148,14 @@ def peer_options(command: Callable[..., None]) -> Callable[..., None]:
 def key_option(command: F) -> F:
     """Add --key, passed as `keys`; `load_keys` reads them."""
     return click.option(
-        "--key", "keys", multiple=True, required=True, metavar="FILE|exec:COMMAND",
+        "--key",
+        "keys",
+        multiple=True,
+        required=True,
+        metavar="FILE|exec:COMMAND",
         help="Private key to sign with: a key file, or `exec:COMMAND` for a command that signs. "
-             "Repeat the option to sign with several keys.",
-    )(command)  # fmt: skip
+        "Repeat the option to sign with several keys.",
+    )(command)
 
 
 def load_trust(path: Path) -> Trust:
@@ -163,9 +178,13 @@ def load_keys(names: Sequence[str]) -> list[Signer]:
 
 
 def show_acks(
-    results: Mapping[str, str], needed: int, output: str, published: Mapping[str, object],
-    *, one_line: bool = False,
-) -> int:  # fmt: skip
+    results: Mapping[str, str],
+    needed: int,
+    output: str,
+    published: Mapping[str, object],
+    *,
+    one_line: bool = False,
+) -> int:
     """Print what was published and which peers stored it; return how many did.
 
     Args:
@@ -192,6 +211,10 @@ def _peer_address(url: str) -> PeerAddress:
     except ValueError as error:
         raise CliError(f"--peer: {error}", terminal.USAGE) from None  # the URL may hold a password
     return PeerAddress(
-        id=f"{parsed.host}:{parsed.port}", host=parsed.host, port=parsed.port, db=parsed.db,
-        username=parsed.username, tls=parsed.tls,
-    )  # fmt: skip
+        id=f"{parsed.host}:{parsed.port}",
+        host=parsed.host,
+        port=parsed.port,
+        db=parsed.db,
+        username=parsed.username,
+        tls=parsed.tls,
+    )

@@ -38,9 +38,13 @@ class _Forward:
         self.problem: str | None = None
         self._changed = changed
         self._process = subprocess.Popen(  # noqa: S603, without a shell
-            command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-            encoding="utf-8", errors="replace",
-        )  # fmt: skip
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            encoding="utf-8",
+            errors="replace",
+        )
         self._reader = threading.Thread(target=self._read, daemon=True)
         self._reader.start()
 
@@ -104,10 +108,16 @@ def close() -> None:
 
 
 def _start(service: str, namespace: str, port: int) -> _Forward:
-    command = tuple(kubectl.command_line(
-        "kubectl", "port-forward", f"--namespace={namespace}", "--address=127.0.0.1",
-        f"service/{service}", f":{port}",
-    ))  # fmt: skip
+    command = tuple(
+        kubectl.command_line(
+            "kubectl",
+            "port-forward",
+            f"--namespace={namespace}",
+            "--address=127.0.0.1",
+            f"service/{service}",
+            f":{port}",
+        )
+    )
     if command in _forwards and _forwards[command].problem is not None:
         _forwards.pop(command).close()
     if command not in _forwards:

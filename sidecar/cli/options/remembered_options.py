@@ -58,15 +58,23 @@ class RememberedOptions:
 def remembered_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add --remembered and --config, passed as one `RememberedOptions` named `remembered`."""
 
-    @click.option("--remembered", "remembered_paths", type=EXISTING_PATH, multiple=True,
-                  metavar="FILE",
-                  help="File with checkpoints, receipts or a proof from an earlier time, or a "
-                       "folder of such files. The logs must still contain these records. Can be "
-                       "repeated.")  # fmt: skip
-    @click.option("--config", type=FILE,
-                  help="Configuration file of the authority (authority.yaml). With this option, "
-                       "the logs are compared with the checkpoints that the Redis peers "
-                       "remember.")  # fmt: skip
+    @click.option(
+        "--remembered",
+        "remembered_paths",
+        type=EXISTING_PATH,
+        multiple=True,
+        metavar="FILE",
+        help="File with checkpoints, receipts or a proof from an earlier time, or a "
+        "folder of such files. The logs must still contain these records. Can be "
+        "repeated.",
+    )
+    @click.option(
+        "--config",
+        type=FILE,
+        help="Configuration file of the authority (authority.yaml). With this option, "
+        "the logs are compared with the checkpoints that the Redis peers "
+        "remember.",
+    )
     @functools.wraps(command)
     def resolved(
         *, remembered_paths: tuple[Path, ...], config: Path | None, **rest: object

@@ -24,12 +24,15 @@ F = TypeVar("F", bound=Callable[..., object])
 
 
 DIGEST_KEYS = click.option(
-    "--digest-key", "digest_keys", type=EXISTING_FILE, multiple=True,
+    "--digest-key",
+    "digest_keys",
+    type=EXISTING_FILE,
+    multiple=True,
     help="File with the key that the sidecars use to hash callers and tenants in the log. The "
-         "sidecar configuration names this file in audit.digestKeyFile. If audit.digestKeyFile is "
-         "not set, use digest.key in the state folder of the sidecar. Repeat the option if the "
-         "logs were written with several keys.",
-)  # fmt: skip
+    "sidecar configuration names this file in audit.digestKeyFile. If audit.digestKeyFile is "
+    "not set, use digest.key in the state folder of the sidecar. Repeat the option if the "
+    "logs were written with several keys.",
+)
 
 
 def _parse_digests(
@@ -65,16 +68,23 @@ def subject_options(command: F) -> F:
         "a line that `epochgate audit digest` prints.",
     )
     @click.option(
-        "--subject-digest", "digests", metavar="DIGEST", multiple=True, callback=_parse_digests,
+        "--subject-digest",
+        "digests",
+        metavar="DIGEST",
+        multiple=True,
+        callback=_parse_digests,
         help="Only the requests of the caller with this digest, which `epochgate audit digest` "
-             "prints. Needs no key. Repeat the option if the logs were written with several keys.",
-    )  # fmt: skip
+        "prints. Needs no key. Repeat the option if the logs were written with several keys.",
+    )
     @DIGEST_KEYS
     @functools.wraps(command)
     def call(
-        *args: object, subject: str | None, digests: tuple[KeyedDigest, ...],
-        digest_keys: tuple[Path, ...], **options: Any,  # noqa: ANN401, click's
-    ) -> object:  # fmt: skip
+        *args: object,
+        subject: str | None,
+        digests: tuple[KeyedDigest, ...],
+        digest_keys: tuple[Path, ...],
+        **options: Any,  # noqa: ANN401, click's
+    ) -> object:
         if subject is not None and digests:
             raise click.UsageError("use --subject or --subject-digest, not both")
         if "tenant" in options:

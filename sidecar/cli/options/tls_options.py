@@ -14,13 +14,22 @@ from sidecar.terminal import BAD_DATA, CliError
 F = TypeVar("F", bound=Callable[..., object])
 
 _OPTIONS = (
-    click.option("--tls-ca", type=EXISTING_FILE,
-                 help="PEM file with the CAs of https:// URLs.  [default: those of the system]"),
-    click.option("--tls-cert", type=EXISTING_FILE,
-                 help="PEM file with a client certificate, for a server that asks for one."),
-    click.option("--tls-key", type=EXISTING_FILE,
-                 help="PEM file with the key of that certificate.  [default: --tls-cert]"),
-)  # fmt: skip
+    click.option(
+        "--tls-ca",
+        type=EXISTING_FILE,
+        help="PEM file with the CAs of https:// URLs.  [default: those of the system]",
+    ),
+    click.option(
+        "--tls-cert",
+        type=EXISTING_FILE,
+        help="PEM file with a client certificate, for a server that asks for one.",
+    ),
+    click.option(
+        "--tls-key",
+        type=EXISTING_FILE,
+        help="PEM file with the key of that certificate.  [default: --tls-cert]",
+    ),
+)
 
 
 def tls_options(command: F) -> F:
@@ -28,9 +37,12 @@ def tls_options(command: F) -> F:
 
     @functools.wraps(command)
     def call(
-        *arguments: object, tls_ca: Path | None, tls_cert: Path | None, tls_key: Path | None,
+        *arguments: object,
+        tls_ca: Path | None,
+        tls_cert: Path | None,
+        tls_key: Path | None,
         **options: Any,  # noqa: ANN401, click's
-    ) -> object:  # fmt: skip
+    ) -> object:
         if tls_key is not None and tls_cert is None:
             raise click.UsageError("--tls-key needs --tls-cert")
         files = TlsFiles(tls_ca, tls_cert, tls_key) if tls_ca or tls_cert else None

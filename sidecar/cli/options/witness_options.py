@@ -25,10 +25,13 @@ MS_PER_S = 1000
 FILE_NAME_MAX = 200  # characters of the name of a log in the name of a file
 
 witness_option = click.option(
-    "--witness", "witness_keys", multiple=True, metavar="VKEY",
+    "--witness",
+    "witness_keys",
+    multiple=True,
+    metavar="VKEY",
     help="Public key of a witness, in the format NAME+ID+BASE64. Every witness that you give must "
-         "have cosigned the checkpoint. Can be repeated.  [default: the witnesses in --trust]",
-)  # fmt: skip
+    "have cosigned the checkpoint. Can be repeated.  [default: the witnesses in --trust]",
+)
 
 
 def read_witness_policy(trust: Trust | None, witness_keys: Sequence[str]) -> WitnessPolicy | None:
@@ -84,10 +87,13 @@ def _is_before_key_end(signature: Cosignature, keys: Mapping[PublicKey, int | No
 )
 @click.argument("folder", type=EXISTING_FOLDER)
 @click.option(
-    "--trust", "trust_file", required=True, type=EXISTING_FILE,
+    "--trust",
+    "trust_file",
+    required=True,
+    type=EXISTING_FILE,
     help="Trust document that contains the witness keys and the number of witnesses that must "
-         "cosign.",
-)  # fmt: skip
+    "cosign.",
+)
 @click.option(
     "--out",
     type=click.Path(file_okay=False, path_type=Path),

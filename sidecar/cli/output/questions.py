@@ -25,9 +25,12 @@ def can_ask() -> bool:
 def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
     """Ask until `convert` accepts the answer; it refuses one by raising `click.BadParameter`."""
     answer: T = click.prompt(
-        escape.terminal_line(question), default, value_proc=convert, show_default=bool(default),
+        escape.terminal_line(question),
+        default,
+        value_proc=convert,
+        show_default=bool(default),
         err=True,
-    )  # fmt: skip
+    )
     return answer
 
 

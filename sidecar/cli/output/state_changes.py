@@ -20,10 +20,17 @@ _DIGEST = re.compile(r"[0-9a-f]{64}")
 _TIMES = frozenset({"before", "first_ms", "issued_at", "last_ms"})
 _LEFT_OUT = frozenset({"envelope", "services", "settings", "prev", "root"})
 _STEPS = (
-    "initialization", "synchronization", "governance coordination", "runtime integrity",
-    "cryptographic inspection", "telemetry", "fail-closed evaluation", "approval", "persistence",
+    "initialization",
+    "synchronization",
+    "governance coordination",
+    "runtime integrity",
+    "cryptographic inspection",
+    "telemetry",
+    "fail-closed evaluation",
+    "approval",
+    "persistence",
     "audit continuity",
-)  # fmt: skip
+)
 
 
 def describe(record: StateChangeRecord, format_time: Callable[[int], str]) -> Iterator[str]:
@@ -144,6 +151,13 @@ def _conflict(detail: Detail) -> Iterator[str]:
 
 
 _LEADS: Mapping[str, Callable[[Detail], Iterator[str]]] = {
-    "halt": _order, "clear": _order, "transition": _transition, "epoch": _epoch, "trust": _trust,
-    "gap": _gap, "prune": _prune, "lifecycle": _lifecycle, "conflict": _conflict,
-}  # fmt: skip
+    "halt": _order,
+    "clear": _order,
+    "transition": _transition,
+    "epoch": _epoch,
+    "trust": _trust,
+    "gap": _gap,
+    "prune": _prune,
+    "lifecycle": _lifecycle,
+    "conflict": _conflict,
+}

@@ -58,12 +58,16 @@ def print_tallies(sides: Sequence[Tally], *documents: TrustBody) -> None:
         ["root keys of", "need", "signed", "missing", "signed by", "may still sign"],
         [
             [
-                f"version {side.version}", side.need, len(side.signed), side.missing,
-                name_keys(side.signed, body) or None, name_keys(side.waiting, body) or None,
+                f"version {side.version}",
+                side.need,
+                len(side.signed),
+                side.missing,
+                name_keys(side.signed, body) or None,
+                name_keys(side.waiting, body) or None,
             ]
             for side, body in zip(sides, documents, strict=True)
         ],
-    )  # fmt: skip
+    )
 
 
 def trust_json(body: TrustBody) -> dict[str, object]:

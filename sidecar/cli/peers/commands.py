@@ -78,18 +78,39 @@ peers.add_command(repair)
 
 
 @peers.command("accounts", epilog=EXAMPLES)
-@click.option("--config", type=FILE, required=True,
-              help="Configuration file of the authority (authority.yaml). The passwords are in the "
-                   "folder `passwords` beside it.")  # fmt: skip
-@click.option("--service", "added", multiple=True, metavar="NAME",
-              help="Create the account of a service. Can be repeated.")  # fmt: skip
-@click.option("--remove-service", "removed", multiple=True, metavar="NAME",
-              help="Remove the account of a service. Can be repeated.")  # fmt: skip
-@click.option("--drop-shared", "drops_shared", is_flag=True,
-              help="Remove the shared account `reader` and its data.")  # fmt: skip
-@click.option("--file", type=FILE,
-              help="File from which the servers read their accounts.  [default: peers/users.acl "
-                   "beside --config]")  # fmt: skip
+@click.option(
+    "--config",
+    type=FILE,
+    required=True,
+    help="Configuration file of the authority (authority.yaml). The passwords are in the "
+    "folder `passwords` beside it.",
+)
+@click.option(
+    "--service",
+    "added",
+    multiple=True,
+    metavar="NAME",
+    help="Create the account of a service. Can be repeated.",
+)
+@click.option(
+    "--remove-service",
+    "removed",
+    multiple=True,
+    metavar="NAME",
+    help="Remove the account of a service. Can be repeated.",
+)
+@click.option(
+    "--drop-shared",
+    "drops_shared",
+    is_flag=True,
+    help="Remove the shared account `reader` and its data.",
+)
+@click.option(
+    "--file",
+    type=FILE,
+    help="File from which the servers read their accounts.  [default: peers/users.acl "
+    "beside --config]",
+)
 @click.option(
     "--force",
     is_flag=True,
@@ -97,9 +118,15 @@ peers.add_command(repair)
 )
 @output_option
 def accounts_command(
-    *, config: Path, added: tuple[str, ...], removed: tuple[str, ...], drops_shared: bool,
-    file: Path | None, force: bool, output: str,
-) -> None:  # fmt: skip
+    *,
+    config: Path,
+    added: tuple[str, ...],
+    removed: tuple[str, ...],
+    drops_shared: bool,
+    file: Path | None,
+    force: bool,
+    output: str,
+) -> None:
     """List the accounts of the peers, or add and remove accounts.
 
     With an account for each service, a stolen pod cannot harm other pods. The command writes the
@@ -267,10 +294,14 @@ def _print(outcome: _Outcome, output: str) -> None:
         for account in outcome.accounts
     ]
     if output == "json":
-        terminal.print_json({
-            "accounts": rows, "written": list(map(str, outcome.written)),
-            "pending_peers": outcome.pending, "next_steps": outcome.steps,
-        })  # fmt: skip
+        terminal.print_json(
+            {
+                "accounts": rows,
+                "written": list(map(str, outcome.written)),
+                "pending_peers": outcome.pending,
+                "next_steps": outcome.steps,
+            }
+        )
         return
     for path in outcome.written:
         terminal.print_text(f"wrote {path}")

@@ -68,10 +68,21 @@ _Work = tuple[str, Policy, RouteTable, Fixture]
     help="Route table to use with the policy. Required if FILE is a policy.",
 )
 @request.options
-@click.option("--count", type=click.IntRange(1, 1000), default=1, show_default=True,
-              help="Number of measurements of each test case.")  # fmt: skip
-@click.option("--time", "time_ms", type=DURATION, default="100ms", show_default=True,
-              help="Duration of each measurement, such as 100ms.")  # fmt: skip
+@click.option(
+    "--count",
+    type=click.IntRange(1, 1000),
+    default=1,
+    show_default=True,
+    help="Number of measurements of each test case.",
+)
+@click.option(
+    "--time",
+    "time_ms",
+    type=DURATION,
+    default="100ms",
+    show_default=True,
+    help="Duration of each measurement, such as 100ms.",
+)
 @text_output_option
 def bench(
     file_: Path,

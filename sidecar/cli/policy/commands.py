@@ -111,13 +111,25 @@ def check(places: tuple[Path, ...], output: str) -> None:
 
 @policy.command(epilog=_TEST_EXAMPLES)
 @click.argument("places", metavar="FILE|DIR...", nargs=-1, required=True, type=EXISTING_PATH)
-@click.option("--policy", "policy_file", type=EXISTING_FILE,
-              help="Policy to test.  [default: spec.policies of the test cases]")  # fmt: skip
-@click.option("--routes", "routes_file", type=EXISTING_FILE,
-              help="Route table to use.  [default: spec.routes of the test cases]")  # fmt: skip
-@click.option("--openapi", "openapi_file", type=EXISTING_FILE,
-              help="OpenAPI description of your server, in JSON. Each of its operations must be "
-                   "permitted, or listed under leftOut in spec.servers.")  # fmt: skip
+@click.option(
+    "--policy",
+    "policy_file",
+    type=EXISTING_FILE,
+    help="Policy to test.  [default: spec.policies of the test cases]",
+)
+@click.option(
+    "--routes",
+    "routes_file",
+    type=EXISTING_FILE,
+    help="Route table to use.  [default: spec.routes of the test cases]",
+)
+@click.option(
+    "--openapi",
+    "openapi_file",
+    type=EXISTING_FILE,
+    help="OpenAPI description of your server, in JSON. Each of its operations must be "
+    "permitted, or listed under leftOut in spec.servers.",
+)
 @click.option(
     "--fail-on-empty", is_flag=True, help="Exit with status 2 if the files contain no test case."
 )
@@ -128,9 +140,13 @@ def check(places: tuple[Path, ...], output: str) -> None:
     help="List untested rules and expressions. A rule counts as tested if it decides a test case. "
     "An expression is tested if it is true in one test case and false in another.",
 )
-@click.option("--threshold", type=click.FloatRange(0, 100), metavar="PERCENT",
-              help="Minimum test coverage of each policy, in percent. If the coverage of a policy "
-                   "is lower, the command exits with status 2.")  # fmt: skip
+@click.option(
+    "--threshold",
+    type=click.FloatRange(0, 100),
+    metavar="PERCENT",
+    help="Minimum test coverage of each policy, in percent. If the coverage of a policy "
+    "is lower, the command exits with status 2.",
+)
 @output_option
 def test(
     places: tuple[Path, ...],

@@ -305,10 +305,13 @@ def _step(step: Step) -> dict[str, object]:
         "because": _why(step),
         "asked": [
             {
-                "what": check.what, "name": check.name or None, "wanted": check.expected,
-                "found": check.actual, "holds": check.passes,
+                "what": check.what,
+                "name": check.name or None,
+                "wanted": check.expected,
+                "found": check.actual,
+                "holds": check.passes,
                 "parts": [{"text": part.text, "value": part.value} for part in check.parts],
             }
             for check in step.checks
         ],
-    }  # fmt: skip
+    }

@@ -32,21 +32,39 @@ F = TypeVar("F", bound=Callable[..., object])
 _OPTION = "command line"  # the place that messages name
 
 _OPTIONS = (
-    click.option("-f", "--file", type=EXISTING_FILE,
-                 help="YAML or JSON file that describes the request. It has the same fields as "
-                      "`given` in a test case. With --case, give a GatePolicyTest file instead."),
-    click.option("--case", metavar="NAME",
-                 help="Name of a test case in the file that you give with -f. The command uses the "
-                      "request of this test case."),
+    click.option(
+        "-f",
+        "--file",
+        type=EXISTING_FILE,
+        help="YAML or JSON file that describes the request. It has the same fields as "
+        "`given` in a test case. With --case, give a GatePolicyTest file instead.",
+    ),
+    click.option(
+        "--case",
+        metavar="NAME",
+        help="Name of a test case in the file that you give with -f. The command uses the "
+        "request of this test case.",
+    ),
     click.option("--method", help="Method of the request.  [default: GET]"),
     click.option("--path", help="Path of the request, with its query.  [default: /]"),
-    click.option("-H", "--header", "headers", multiple=True, metavar="NAME: VALUE",
-                 help="Header of the request, such as 'x-tenant: acme'. Can be repeated. These "
-                      "headers replace all headers in the file that you give with -f."),
-    click.option("--set", "settings", multiple=True, metavar="KEY=VALUE",
-                 help="Set an attribute of the request or its context, such as request.model=m, "
-                      "epoch.age=2s or lease.quorum=1. Can be repeated."),
-)  # fmt: skip
+    click.option(
+        "-H",
+        "--header",
+        "headers",
+        multiple=True,
+        metavar="NAME: VALUE",
+        help="Header of the request, such as 'x-tenant: acme'. Can be repeated. These "
+        "headers replace all headers in the file that you give with -f.",
+    ),
+    click.option(
+        "--set",
+        "settings",
+        multiple=True,
+        metavar="KEY=VALUE",
+        help="Set an attribute of the request or its context, such as request.model=m, "
+        "epoch.age=2s or lease.quorum=1. Can be repeated.",
+    ),
+)
 
 
 def options(command: F) -> F:

@@ -82,55 +82,141 @@ def trust() -> None:
     required=True,
     help="Name of the fleet, such as prod. Every signed object contains this name.",
 )
-@click.option("--out", required=True, type=click.Path(path_type=Path),
-              help="Folder in which to create the trust document and the keys.")  # fmt: skip
-@click.option("--root-keys", default=3, show_default=True, type=COUNT,
-              help="Number of root keys, which sign trust documents.")  # fmt: skip
-@click.option("--root-threshold", default=2, show_default=True, type=COUNT,
-              help="Number of root keys that must sign a trust document.")  # fmt: skip
-@click.option("--epoch-keys", default=3, show_default=True, type=COUNT,
-              help="Number of epoch keys, which sign epochs.")  # fmt: skip
-@click.option("--epoch-threshold", default=2, show_default=True, type=COUNT,
-              help="Number of epoch keys that must sign an epoch.")  # fmt: skip
-@click.option("--resume-keys", default=3, show_default=True, type=COUNT,
-              help="Number of resume keys, which end halts.")  # fmt: skip
-@click.option("--resume-threshold", default=2, show_default=True, type=COUNT,
-              help="Number of resume keys that must sign to end a halt.")  # fmt: skip
-@click.option("--beat-keys", default=2, show_default=True, type=COUNT,
-              help="Number of beat keys, which sign beats. Each authority needs its own beat "
-                   "key.")  # fmt: skip
-@click.option("--halt-keys", default=2, show_default=True, type=COUNT,
-              help="Number of halt keys, which sign halts. Each halt key can sign a halt on its "
-                   "own.")  # fmt: skip
-@click.option("--witness-keys", default=0, show_default=True, type=click.IntRange(0, 16),
-              help="Number of witness keys, which cosign the checkpoints of audit logs. An "
-                   "authority can act as a witness.")  # fmt: skip
-@click.option("--log-keys", default=2, show_default=True, type=click.IntRange(0, 16),
-              help="Number of log keys. Each authority needs its own log key to keep a public log "
-                   "of trust documents, epochs and halts.")  # fmt: skip
-@click.option("--peers", default=3, show_default=True, type=click.IntRange(1, 15),
-              help="Number of Redis peers.")  # fmt: skip
-@click.option("--read-quorum", show_default="a majority", type=click.IntRange(1, 15),
-              help="Number of peers that must agree before a sidecar forwards "
-                   "requests.")  # fmt: skip
-@click.option("--write-quorum", show_default="a majority", type=click.IntRange(1, 15),
-              help="Number of peers that must store an epoch or a beat before the write counts as "
-                   "successful.")  # fmt: skip
+@click.option(
+    "--out",
+    required=True,
+    type=click.Path(path_type=Path),
+    help="Folder in which to create the trust document and the keys.",
+)
+@click.option(
+    "--root-keys",
+    default=3,
+    show_default=True,
+    type=COUNT,
+    help="Number of root keys, which sign trust documents.",
+)
+@click.option(
+    "--root-threshold",
+    default=2,
+    show_default=True,
+    type=COUNT,
+    help="Number of root keys that must sign a trust document.",
+)
+@click.option(
+    "--epoch-keys",
+    default=3,
+    show_default=True,
+    type=COUNT,
+    help="Number of epoch keys, which sign epochs.",
+)
+@click.option(
+    "--epoch-threshold",
+    default=2,
+    show_default=True,
+    type=COUNT,
+    help="Number of epoch keys that must sign an epoch.",
+)
+@click.option(
+    "--resume-keys",
+    default=3,
+    show_default=True,
+    type=COUNT,
+    help="Number of resume keys, which end halts.",
+)
+@click.option(
+    "--resume-threshold",
+    default=2,
+    show_default=True,
+    type=COUNT,
+    help="Number of resume keys that must sign to end a halt.",
+)
+@click.option(
+    "--beat-keys",
+    default=2,
+    show_default=True,
+    type=COUNT,
+    help="Number of beat keys, which sign beats. Each authority needs its own beat key.",
+)
+@click.option(
+    "--halt-keys",
+    default=2,
+    show_default=True,
+    type=COUNT,
+    help="Number of halt keys, which sign halts. Each halt key can sign a halt on its own.",
+)
+@click.option(
+    "--witness-keys",
+    default=0,
+    show_default=True,
+    type=click.IntRange(0, 16),
+    help="Number of witness keys, which cosign the checkpoints of audit logs. An "
+    "authority can act as a witness.",
+)
+@click.option(
+    "--log-keys",
+    default=2,
+    show_default=True,
+    type=click.IntRange(0, 16),
+    help="Number of log keys. Each authority needs its own log key to keep a public log "
+    "of trust documents, epochs and halts.",
+)
+@click.option(
+    "--peers",
+    default=3,
+    show_default=True,
+    type=click.IntRange(1, 15),
+    help="Number of Redis peers.",
+)
+@click.option(
+    "--read-quorum",
+    show_default="a majority",
+    type=click.IntRange(1, 15),
+    help="Number of peers that must agree before a sidecar forwards requests.",
+)
+@click.option(
+    "--write-quorum",
+    show_default="a majority",
+    type=click.IntRange(1, 15),
+    help="Number of peers that must store an epoch or a beat before the write counts as "
+    "successful.",
+)
 @click.option(
     "--ttl-max", default="4s", show_default=True, type=DURATION, help="Maximum lifetime of a lease."
 )
-@click.option("--skew-max", default="500ms", show_default=True, type=DURATION,
-              help="Largest expected difference between the wall clocks of an authority and a "
-                   "sidecar.")  # fmt: skip
-@click.option("--drift", default="2000ppm", show_default=True,
-              help="Largest expected drift of a clock, in parts per million.")  # fmt: skip
-@click.option("--expires", default="365d", show_default=True, type=DURATION,
-              help="Time until the trust document expires.")  # fmt: skip
-@click.option("--beat-not-after", type=DURATION, show_default="same as --expires",
-              help="Time until the beat keys expire.")  # fmt: skip
-@click.option("--holder", "holders", multiple=True, metavar="KEY=NAME",
-              help="Person or system that holds a key. KEY is the name of a key file, such as "
-                   "root-1, or several with commas. Can be repeated.")  # fmt: skip
+@click.option(
+    "--skew-max",
+    default="500ms",
+    show_default=True,
+    type=DURATION,
+    help="Largest expected difference between the wall clocks of an authority and a sidecar.",
+)
+@click.option(
+    "--drift",
+    default="2000ppm",
+    show_default=True,
+    help="Largest expected drift of a clock, in parts per million.",
+)
+@click.option(
+    "--expires",
+    default="365d",
+    show_default=True,
+    type=DURATION,
+    help="Time until the trust document expires.",
+)
+@click.option(
+    "--beat-not-after",
+    type=DURATION,
+    show_default="same as --expires",
+    help="Time until the beat keys expire.",
+)
+@click.option(
+    "--holder",
+    "holders",
+    multiple=True,
+    metavar="KEY=NAME",
+    help="Person or system that holds a key. KEY is the name of a key file, such as "
+    "root-1, or several with commas. Can be repeated.",
+)
 @output_option
 def init(
     domain: str, out: Path, drift: str, holders: tuple[str, ...], output: str, **options: int | None
@@ -244,10 +330,15 @@ def show(file: Path, previous: Path | None, output: str) -> None:
 
 @trust.command(epilog=EXPORT_EXAMPLE)
 @click.argument("file", type=FILE)
-@click.option("--format", "form", type=Word(["json", "pem", "hex"]), default="json",
-              show_default=True,
-              help="What to print: `json` for the signed content of the document, `pem` or `hex` "
-                   "for its public keys.")  # fmt: skip
+@click.option(
+    "--format",
+    "form",
+    type=Word(["json", "pem", "hex"]),
+    default="json",
+    show_default=True,
+    help="What to print: `json` for the signed content of the document, `pem` or `hex` "
+    "for its public keys.",
+)
 def export(file: Path, form: str) -> None:
     """Print a trust document or its public keys.
 

@@ -37,9 +37,12 @@ ROLE_OPTION = click.option(
     type=ROLE,
     help="Role of the keys. The role determines what the keys may sign.",
 )
-KEY_LIFETIME = click.option("--not-after", type=DURATION, show_default="when the trust document "
-                                                                       "expires",
-                            help="Time until the new keys expire, such as 30d.")  # fmt: skip
+KEY_LIFETIME = click.option(
+    "--not-after",
+    type=DURATION,
+    show_default="when the trust document expires",
+    help="Time until the new keys expire, such as 30d.",
+)
 
 ROTATE_EXAMPLE = """\b
 Example:
@@ -79,9 +82,14 @@ EXPIRES = click.option(
 
 @click.command(epilog=ROTATE_EXAMPLE)
 @ROLE_OPTION
-@click.option("--new-key", "new", multiple=True, metavar=PUBLIC,
-              help="New public key: a key file, 64 hex digits, or `exec:COMMAND`. `COMMAND "
-                   "--public` must print the key. Can be repeated.")  # fmt: skip
+@click.option(
+    "--new-key",
+    "new",
+    multiple=True,
+    metavar=PUBLIC,
+    help="New public key: a key file, 64 hex digits, or `exec:COMMAND`. `COMMAND "
+    "--public` must print the key. Can be repeated.",
+)
 @click.option(
     "--generate",
     type=COUNT,
@@ -90,16 +98,27 @@ EXPIRES = click.option(
 @click.option(
     "--out-keys", type=FOLDER, help="Folder to which --generate writes the new private keys."
 )
-@click.option("--replace", is_flag=True,
-              help="Revoke all previous keys of the role in the same version. Use this option for "
-                   "stolen keys. It can stop the fleet until the new keys are in use.")  # fmt: skip
-@click.option("--retire", multiple=True, metavar="KEYID",
-              help="ID of a key to remove from the role in the same version, or at least its first "
-                   "8 digits. Can be repeated.")  # fmt: skip
+@click.option(
+    "--replace",
+    is_flag=True,
+    help="Revoke all previous keys of the role in the same version. Use this option for "
+    "stolen keys. It can stop the fleet until the new keys are in use.",
+)
+@click.option(
+    "--retire",
+    multiple=True,
+    metavar="KEYID",
+    help="ID of a key to remove from the role in the same version, or at least its first "
+    "8 digits. Can be repeated.",
+)
 @key_holders.NEW_KEY_HOLDERS
 @KEY_LIFETIME
-@click.option("--threshold", type=COUNT, show_default="unchanged",
-              help="Number of keys of the role that must sign from now on.")  # fmt: skip
+@click.option(
+    "--threshold",
+    type=COUNT,
+    show_default="unchanged",
+    help="Number of keys of the role that must sign from now on.",
+)
 @draft_options
 def rotate(  # noqa: PLR0913, one for each option
     *,
@@ -181,16 +200,26 @@ def revoke(*, editor: DraftEditor, keys: tuple[str, ...], reason: str) -> None:
 
 @click.command("add-key", epilog=ADD_KEY_EXAMPLE)
 @ROLE_OPTION
-@click.option("--new-key", "new", multiple=True, required=True, metavar=PUBLIC,
-              help="Public key to add: a key file, 64 hex digits, or `exec:COMMAND`. `COMMAND "
-                   "--public` must print the key. Can be repeated.")  # fmt: skip
+@click.option(
+    "--new-key",
+    "new",
+    multiple=True,
+    required=True,
+    metavar=PUBLIC,
+    help="Public key to add: a key file, 64 hex digits, or `exec:COMMAND`. `COMMAND "
+    "--public` must print the key. Can be repeated.",
+)
 @key_holders.NEW_KEY_HOLDERS
 @KEY_LIFETIME
 @draft_options
 def add_key(
-    *, editor: DraftEditor, role: str, new: tuple[str, ...], holders: tuple[str, ...],
+    *,
+    editor: DraftEditor,
+    role: str,
+    new: tuple[str, ...],
+    holders: tuple[str, ...],
     not_after: int | None,
-) -> None:  # fmt: skip
+) -> None:
     """Draft a trust document that adds keys to a role."""
     public = [signer.load_public(name) for name in new]
     named = key_holders.of_new_keys(holders, public)
@@ -216,24 +245,39 @@ def set_threshold(*, editor: DraftEditor, role: str, threshold: int) -> None:
 
 @click.command("set", epilog=SET_EXAMPLE)
 @click.option("--peers", "n", type=click.IntRange(1, 15), help="Number of Redis peers.")
-@click.option("--read-quorum", "r", type=click.IntRange(1, 15),
-              help="Number of peers that must agree before a sidecar forwards "
-                   "requests.")  # fmt: skip
-@click.option("--write-quorum", "w", type=click.IntRange(1, 15),
-              help="Number of peers that must store an epoch or a beat before the write counts as "
-                   "successful.")  # fmt: skip
+@click.option(
+    "--read-quorum",
+    "r",
+    type=click.IntRange(1, 15),
+    help="Number of peers that must agree before a sidecar forwards requests.",
+)
+@click.option(
+    "--write-quorum",
+    "w",
+    type=click.IntRange(1, 15),
+    help="Number of peers that must store an epoch or a beat before the write counts as "
+    "successful.",
+)
 @click.option(
     "--ttl-max", "ttl_max_ms", type=DURATION, help="Maximum lifetime of a lease, such as 4s."
 )
-@click.option("--skew-max", "skew_max_ms", type=DURATION,
-              help="Largest expected difference between the wall clocks of an authority and a "
-                   "sidecar, such as 500ms.")  # fmt: skip
+@click.option(
+    "--skew-max",
+    "skew_max_ms",
+    type=DURATION,
+    help="Largest expected difference between the wall clocks of an authority and a "
+    "sidecar, such as 500ms.",
+)
 @click.option(
     "--drift", help="Largest expected drift of a clock, in parts per million, such as 2000ppm."
 )
 @EXPIRES
-@click.option("--beat-not-after", type=DURATION, show_default="unchanged",
-              help="Time until the beat keys expire, such as 30d.")  # fmt: skip
+@click.option(
+    "--beat-not-after",
+    type=DURATION,
+    show_default="unchanged",
+    help="Time until the beat keys expire, such as 30d.",
+)
 @draft_options
 def set_values(
     *,
@@ -270,10 +314,15 @@ def set_values(
 
 @click.command(epilog=RENEW_EXAMPLE)
 @EXPIRES
-@click.option("--keys", "keys_ms", type=DURATION, show_default="unchanged",
-              help="Time from now for which keys with an expiry date stay valid at least, such as "
-                   "30d. An expired key is extended only if its role lacks valid "
-                   "keys.")  # fmt: skip
+@click.option(
+    "--keys",
+    "keys_ms",
+    type=DURATION,
+    show_default="unchanged",
+    help="Time from now for which keys with an expiry date stay valid at least, such as "
+    "30d. An expired key is extended only if its role lacks valid "
+    "keys.",
+)
 @draft_options
 def renew(*, editor: DraftEditor, expires: int | None, keys_ms: int | None) -> None:
     """Draft a trust document that expires later.

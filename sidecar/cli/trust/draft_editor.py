@@ -132,9 +132,13 @@ class DraftEditor:
             return
         previous = ("--previous", self.options.trust_file) if self.options.trust_file else ()
         sign = format_command(
-            "trust", "sign", out, *previous, repeat=("--config", "--peer"),
+            "trust",
+            "sign",
+            out,
+            *previous,
+            repeat=("--config", "--peer"),
             keys=("root", current.role_keys(Role.ROOT).threshold),
-        )  # fmt: skip
+        )
         terminal.print_text(
             f"written: {out}: draft of version {draft.body.version}, {draft.sha256}",
             "next: edit the draft again, or sign it with the root keys and publish it:",
@@ -180,26 +184,41 @@ class DraftEditor:
 def draft_options(command: F) -> Callable[..., None]:
     """Add the options that all edits share, passed as a `DraftEditor` named `editor`."""
 
-    @click.option("--trust", "trust_file", type=FILE,
-                  help="Trust document on which the draft is based, unless the peers hold a newer "
-                       "version.  [default: trust.file in --config]")  # fmt: skip
-    @click.option("--config", type=FILE,
-                  help="Configuration file of the authority (authority.yaml), which contains the "
-                       "addresses of the peers and the path of the trust document. The command "
-                       "reads the newest epoch and beats from the peers. The draft invalidates all "
-                       "older epochs and beats.")  # fmt: skip
-    @click.option("--peer", "peers", multiple=True, metavar="URL",
-                  help="URL of a Redis peer, such as redis://host:6379/0. Repeat the option for "
-                       "each peer. Use --peer and --trust together, or use --config.")  # fmt: skip
+    @click.option(
+        "--trust",
+        "trust_file",
+        type=FILE,
+        help="Trust document on which the draft is based, unless the peers hold a newer "
+        "version.  [default: trust.file in --config]",
+    )
+    @click.option(
+        "--config",
+        type=FILE,
+        help="Configuration file of the authority (authority.yaml), which contains the "
+        "addresses of the peers and the path of the trust document. The command "
+        "reads the newest epoch and beats from the peers. The draft invalidates all "
+        "older epochs and beats.",
+    )
+    @click.option(
+        "--peer",
+        "peers",
+        multiple=True,
+        metavar="URL",
+        help="URL of a Redis peer, such as redis://host:6379/0. Repeat the option for "
+        "each peer. Use --peer and --trust together, or use --config.",
+    )
     @click.option(
         "--floor-epoch",
         type=FILE,
         help="File with a signed epoch. The draft invalidates all older epochs.",
     )
-    @click.option("--out", type=FILE,
-                  help="File to write the draft to. If the file already contains a draft, the "
-                       "command changes this draft.  [default: "
-                       "trust-<N+1>.draft.json]")  # fmt: skip
+    @click.option(
+        "--out",
+        type=FILE,
+        help="File to write the draft to. If the file already contains a draft, the "
+        "command changes this draft.  [default: "
+        "trust-<N+1>.draft.json]",
+    )
     @questions.YES
     @output_option
     @functools.wraps(command)

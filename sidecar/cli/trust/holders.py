@@ -26,16 +26,22 @@ Example:
 """
 
 NEW_KEY_HOLDERS = click.option(
-    "--holder", "holders", multiple=True, metavar="NAME",
+    "--holder",
+    "holders",
+    multiple=True,
+    metavar="NAME",
     help="Person or system that holds a new key. Give the option once for each new key, in the "
-         "order of the keys.",
-)  # fmt: skip
+    "order of the keys.",
+)
 
 
 @click.command("set-holder", epilog=SET_HOLDER_EXAMPLE)
 @click.argument("keys", metavar="KEY...", nargs=-1, required=True)
-@click.option("--name", help="Person or system that holds the keys, in any script and with at "
-                             f"most {HOLDER_MAX_CHARS} characters.")  # fmt: skip
+@click.option(
+    "--name",
+    help="Person or system that holds the keys, in any script and with at "
+    f"most {HOLDER_MAX_CHARS} characters.",
+)
 @click.option("--remove", is_flag=True, help="Remove the name of the keys from this version on.")
 @draft_options
 def set_holder(

@@ -83,9 +83,14 @@ def _undo_keys(before: Trust, after: Trust) -> Iterator[str]:
             if key not in after.keys[role]:
                 holder = before.body.keys[key].holder
                 yield format_command(
-                    "trust", "add-key", "--role", role.value, "--new-key", public.hex(),
+                    "trust",
+                    "add-key",
+                    "--role",
+                    role.value,
+                    "--new-key",
+                    public.hex(),
                     *(("--holder", holder) if holder else ()),
-                )  # fmt: skip
+                )
         if (threshold := before.role_keys(role).threshold) != after.role_keys(role).threshold:
             yield format_command("trust", "set-threshold", "--role", role.value, threshold)
         added += [key for key in _joining(before, after, role) if key not in before.body.keys]

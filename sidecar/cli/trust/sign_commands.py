@@ -63,29 +63,57 @@ Example:
 
 @click.command(epilog=SIGN_EXAMPLE)
 @click.argument("file", metavar="DRAFT", type=FILE)
-@click.option("--previous", type=FILE,
-              help="Trust document on which the draft is based. An older version is enough if the "
-                   "versions in between are on the peers, or in files trust*.json beside DRAFT.  "
-                   "[default: trust.file in --config]")  # fmt: skip
-@click.option("--config", type=FILE,
-              help="Configuration file of the authority (authority.yaml). With this option, the "
-                   "command reads the peers to show the effect on running sidecars.")  # fmt: skip
-@click.option("--peer", "peers", multiple=True, metavar="URL",
-              help="URL of a Redis peer, instead of --config. Repeat the option for each "
-                   "peer.")  # fmt: skip
-@click.option("--key", "keys", multiple=True, metavar="FILE|exec:COMMAND",
-              help="Private root key to sign with: a key file, or `exec:COMMAND` for a command "
-                   "that signs. Can be repeated.")  # fmt: skip
-@click.option("--merge", "copies", multiple=True, type=FILE,
-              help="Copy of the draft that was signed elsewhere. The command adds the signatures "
-                   "in this copy to DRAFT. Can be repeated.")  # fmt: skip
+@click.option(
+    "--previous",
+    type=FILE,
+    help="Trust document on which the draft is based. An older version is enough if the "
+    "versions in between are on the peers, or in files trust*.json beside DRAFT.  "
+    "[default: trust.file in --config]",
+)
+@click.option(
+    "--config",
+    type=FILE,
+    help="Configuration file of the authority (authority.yaml). With this option, the "
+    "command reads the peers to show the effect on running sidecars.",
+)
+@click.option(
+    "--peer",
+    "peers",
+    multiple=True,
+    metavar="URL",
+    help="URL of a Redis peer, instead of --config. Repeat the option for each peer.",
+)
+@click.option(
+    "--key",
+    "keys",
+    multiple=True,
+    metavar="FILE|exec:COMMAND",
+    help="Private root key to sign with: a key file, or `exec:COMMAND` for a command "
+    "that signs. Can be repeated.",
+)
+@click.option(
+    "--merge",
+    "copies",
+    multiple=True,
+    type=FILE,
+    help="Copy of the draft that was signed elsewhere. The command adds the signatures "
+    "in this copy to DRAFT. Can be repeated.",
+)
 @old_readers.FORCE
 @questions.YES
 @output_option
 def sign(
-    *, file: Path, previous: Path | None, config: Path | None, peers: tuple[str, ...],
-    keys: tuple[str, ...], copies: tuple[Path, ...], force: bool, yes: bool, output: str,
-) -> None:  # fmt: skip
+    *,
+    file: Path,
+    previous: Path | None,
+    config: Path | None,
+    peers: tuple[str, ...],
+    keys: tuple[str, ...],
+    copies: tuple[Path, ...],
+    force: bool,
+    yes: bool,
+    output: str,
+) -> None:
     """Sign the draft of a trust document.
 
     The command shows what the draft changes and what would stop working. It then adds signatures to
@@ -101,15 +129,25 @@ def sign(
         raise CliError(f"trust sign: no trust document specified; {hint}", terminal.USAGE)
     target = PeerOptions(previous, config, peers).resolve() if config or peers else None
     is_typed = not _is_from_context("keys")
-    sign_draft(file, previous, target, keys, copies, is_typed=is_typed, force=force, yes=yes,
-               output=output)  # fmt: skip
+    sign_draft(
+        file, previous, target, keys, copies, is_typed=is_typed, force=force, yes=yes, output=output
+    )
 
 
 def sign_draft(  # noqa: PLR0913, the options of two commands
-    file: Path, previous: Path | None, target: PeerTarget | None, keys: Sequence[str],
-    copies: Sequence[Path], *, is_typed: bool, yes: bool, output: str, force: bool = False,
-    dry_run: bool = False, asks_always: bool = False,
-) -> None:  # fmt: skip
+    file: Path,
+    previous: Path | None,
+    target: PeerTarget | None,
+    keys: Sequence[str],
+    copies: Sequence[Path],
+    *,
+    is_typed: bool,
+    yes: bool,
+    output: str,
+    force: bool = False,
+    dry_run: bool = False,
+    asks_always: bool = False,
+) -> None:
     """Show the draft of a trust document, and add signatures to its file.
 
     Without `is_typed`, the keys come from a context. Without `asks_always`, the user is asked only
@@ -210,20 +248,32 @@ def _is_from_context(parameter: str) -> bool:
 @click.command(epilog=PUBLISH_EXAMPLE)
 @click.argument("files", metavar="FILE...", nargs=-1, required=True, type=FILE)
 @peer_options
-@click.option("--update-file/--no-update-file", "update", default=None,
-              help="Whether to write the new version to the trust file on this machine. The "
-                   "previous content is kept as trust-N.json.  [default: only if the file comes "
-                   "from a context]")  # fmt: skip
-@click.option("--force", is_flag=True,
-              help="Go on although running sidecars or authorities are too old to read the "
-                   "document, or although a region was not read or has another document with the "
-                   "same version.")  # fmt: skip
+@click.option(
+    "--update-file/--no-update-file",
+    "update",
+    default=None,
+    help="Whether to write the new version to the trust file on this machine. The "
+    "previous content is kept as trust-N.json.  [default: only if the file comes "
+    "from a context]",
+)
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Go on although running sidecars or authorities are too old to read the "
+    "document, or although a region was not read or has another document with the "
+    "same version.",
+)
 @questions.YES
 @output_option
 def publish(
-    *, options: PeerOptions, files: tuple[Path, ...], update: bool | None, force: bool, yes: bool,
+    *,
+    options: PeerOptions,
+    files: tuple[Path, ...],
+    update: bool | None,
+    force: bool,
+    yes: bool,
     output: str,
-) -> None:  # fmt: skip
+) -> None:
     """Publish the signed trust document in FILE to the peers.
 
     The command first shows what would stop working. You can publish several versions at once. Give
@@ -238,9 +288,14 @@ def publish(
 
 
 def publish_documents(
-    options: PeerOptions, files: Sequence[Path], *, update: bool | None, force: bool, yes: bool,
+    options: PeerOptions,
+    files: Sequence[Path],
+    *,
+    update: bool | None,
+    force: bool,
+    yes: bool,
     output: str,
-) -> None:  # fmt: skip
+) -> None:
     """Publish trust documents; see the command `trust publish`."""
     target = options.resolve()
     try:
@@ -281,9 +336,14 @@ def publish_documents(
 
 
 def _deliver(
-    target: PeerTarget, chain: Sequence[Trust], before: Sequence[Trust], shown: preview.Preview,
-    files: Sequence[Path], *, output: str,
-) -> None:  # fmt: skip
+    target: PeerTarget,
+    chain: Sequence[Trust],
+    before: Sequence[Trust],
+    shown: preview.Preview,
+    files: Sequence[Path],
+    *,
+    output: str,
+) -> None:
     """Write the documents and what the peers lack for following them, and print the results.
 
     Raises:

@@ -50,21 +50,43 @@ Examples:
 
 @click.command(epilog=EXAMPLES)
 @click.argument("service", metavar="[PORT]", required=False, type=option_values.address)
-@click.option("--policy", metavar="NAME|FILE", show_default="the one that fits the service",
-              shell_complete=option_values.complete_policy,
-              help=f"Policy file, or a ready-made policy: {', '.join(READY_MADE)}.")  # fmt: skip
-@click.option("--listen", metavar="[HOST:]PORT", type=option_values.address,
-              show_default="127.0.0.1:17001, or the next free port",
-              help="Address on which the sidecar accepts the requests of clients.")  # fmt: skip
-@click.option("--peer", "peers", multiple=True, metavar="URL",
-              show_default="three embedded servers",
-              help="URL of your own Redis or Valkey server. Can be repeated.")  # fmt: skip
-@click.option("--console/--no-console", "has_console", default=None, show_default="--console",
-              help="Also serve the web console, on port 17020 or on a free port.")  # fmt: skip
+@click.option(
+    "--policy",
+    metavar="NAME|FILE",
+    show_default="the one that fits the service",
+    shell_complete=option_values.complete_policy,
+    help=f"Policy file, or a ready-made policy: {', '.join(READY_MADE)}.",
+)
+@click.option(
+    "--listen",
+    metavar="[HOST:]PORT",
+    type=option_values.address,
+    show_default="127.0.0.1:17001, or the next free port",
+    help="Address on which the sidecar accepts the requests of clients.",
+)
+@click.option(
+    "--peer",
+    "peers",
+    multiple=True,
+    metavar="URL",
+    show_default="three embedded servers",
+    help="URL of your own Redis or Valkey server. Can be repeated.",
+)
+@click.option(
+    "--console/--no-console",
+    "has_console",
+    default=None,
+    show_default="--console",
+    help="Also serve the web console, on port 17020 or on a free port.",
+)
 def up(
-    service: Address | None, policy: str | None, listen: Address | None, peers: tuple[str, ...],
-    *, has_console: bool | None,
-) -> None:  # fmt: skip
+    service: Address | None,
+    policy: str | None,
+    listen: Address | None,
+    peers: tuple[str, ...],
+    *,
+    has_console: bool | None,
+) -> None:
     """Put a sidecar in front of the service that listens on PORT of this machine, for HTTP or gRPC.
 
     The command runs three Redis peers, an authority, a sidecar and the web console until you press
@@ -142,9 +164,14 @@ def _run(
         # The console starts last, so that it does not delay the gate.
         console_url = web_console.start(folder, started, upstream) if now.has_console else None
         report.print_summary(
-            gate.url, service, current, source, folder,
-            status_url=gate.status_url, console_url=console_url,
-        )  # fmt: skip
+            gate.url,
+            service,
+            current,
+            source,
+            folder,
+            status_url=gate.status_url,
+            console_url=console_url,
+        )
         watch = service_watch.ServiceWatch(folder, now, gate, None if grpc else reader, models)
         watch.start(found, has_listened=has_listened)
         gate.watch(watch.on_state)

@@ -64,11 +64,14 @@ class Gate:
             data = self._folder / "state" / f"peer-{address.id}"
             data.mkdir(parents=True, exist_ok=True)
             child = self._children.start(
-                f"peer-{address.id}", server, self._folder.absolute() / PEER_FILE,
+                f"peer-{address.id}",
+                server,
+                self._folder.absolute() / PEER_FILE,
                 *specs.peer_options(address.port, data, acl_file),
                 # A short file is loaded quickly at the next start.
-                "--auto-aof-rewrite-min-size", "4mb",
-            )  # fmt: skip
+                "--auto-aof-rewrite-min-size",
+                "4mb",
+            )
             started.append(child)
         for child in started:
             child.wait_for("its data", partial(_has_printed, child, "Ready to accept connections"))
@@ -86,10 +89,14 @@ class Gate:
         self._children.start_role("authority", self._folder / AUTHORITY_FILE)
         sidecar = self._children.start_role("sidecar", self._folder / SIDECAR_FILE)
         job = partial(
-            gate_epoch.ensure, trust=self._target.trust, files=files, signed=self._record.signed,
-            load_keys=self._epoch_keys, earlier=self._record.in_force,
+            gate_epoch.ensure,
+            trust=self._target.trust,
+            files=files,
+            signed=self._record.signed,
+            load_keys=self._epoch_keys,
+            earlier=self._record.in_force,
             refreshed_routes=refreshed_routes,
-        )  # fmt: skip
+        )
         try:
             current = self._target.run(job)
         except CeremonyError as error:
@@ -122,9 +129,12 @@ class Gate:
         assert self._record.signed is not None, "the gate has started"
         policy, signed = self._record.signed
         job = partial(
-            gate_epoch.replace_routes, trust=self._target.trust, signed=signed, routes=routes,
+            gate_epoch.replace_routes,
+            trust=self._target.trust,
+            signed=signed,
+            routes=routes,
             load_keys=self._epoch_keys,
-        )  # fmt: skip
+        )
         current = self._target.run(job)
         self._remember(current, (policy, signed if routes is None else canonical.digest(routes)))
         return current.epoch.seq if current.is_new else None

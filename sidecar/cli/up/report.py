@@ -53,9 +53,15 @@ class Service:
 
 
 def print_summary(
-    url: str, service: Service, current: GateEpoch, policy_file: Path | None, folder: Path,
-    *, status_url: str, console_url: str | None,
-) -> None:  # fmt: skip
+    url: str,
+    service: Service,
+    current: GateEpoch,
+    policy_file: Path | None,
+    folder: Path,
+    *,
+    status_url: str,
+    console_url: str | None,
+) -> None:
     """Print the summary of a gate that has started.
 
     Args:

@@ -90,10 +90,12 @@ class _Controls:
             )
         found += [*settings, *history.statements]
         return {
-            "enforcement": modes.whole, "default": modes.default, "services": modes.services,
+            "enforcement": modes.whole,
+            "default": modes.default,
+            "services": modes.services,
             "weaker": _first([one for one in found if one.answer == "weaker"]),
             "doubts": _first([one for one in found if one.answer != "weaker"]),
-        }  # fmt: skip
+        }
 
     async def _current_modes(self, serving: Sequence[ReportBody]) -> Modes:
         newest = self._context.peers.view.epoch

@@ -27,12 +27,31 @@ Item = dict[str, object]
 # The last words of the differences whose values contain neither a path nor a header.
 _PLAIN_FIELDS = frozenset(
     {
-        "action", "any_content_type", "in_flight", "max_age_ms", "max_audit_lag_ms", "max_bytes",
-        "methods", "min_quorum", "mode", "models", "name", "only_listed", "only_model", "order",
-        "parent", "regions", "rollout", "runs", "separator", "spelling", "stream_timeout_ms",
-        "tenants", "tools",
+        "action",
+        "any_content_type",
+        "in_flight",
+        "max_age_ms",
+        "max_audit_lag_ms",
+        "max_bytes",
+        "methods",
+        "min_quorum",
+        "mode",
+        "models",
+        "name",
+        "only_listed",
+        "only_model",
+        "order",
+        "parent",
+        "regions",
+        "rollout",
+        "runs",
+        "separator",
+        "spelling",
+        "stream_timeout_ms",
+        "tenants",
+        "tools",
     }
-)  # fmt: skip
+)
 
 
 def signed_item(hidden: Hidden, sha256: str, body: msgspec.Struct, raw: bytes) -> Item:
@@ -81,9 +100,13 @@ def change_item(hidden: Hidden, part: str, change: Change) -> Item:
     """Return such a difference as JSON."""
     shown = shown_change(hidden, part, change)
     return {
-        "part": part, "where": shown.where, "what": shown.what, "before": shown.before or None,
-        "after": shown.after or None, "effect": shown.effect.value,
-    }  # fmt: skip
+        "part": part,
+        "where": shown.where,
+        "what": shown.what,
+        "before": shown.before or None,
+        "after": shown.after or None,
+        "effect": shown.effect.value,
+    }
 
 
 def log_item(hidden: Hidden, entry: StateChangeRecord) -> Item:
@@ -91,11 +114,14 @@ def log_item(hidden: Hidden, entry: StateChangeRecord) -> Item:
     detail = entry.detail
     digests = detail["sha256"]  # a conflict has several
     return {
-        "index": entry.seq, "at_ms": entry.ts, "kind": entry.type, "number": detail.get("number"),
+        "index": entry.seq,
+        "at_ms": entry.ts,
+        "kind": entry.type,
+        "number": detail.get("number"),
         "sha256": " ".join(map(str, digests)) if isinstance(digests, list) else str(digests),
         "text": sentences.log_record(entry),
         "reason": hidden.reason(detail.get("reason")),
-    }  # fmt: skip
+    }
 
 
 def _item(sha256: str, fields: Mapping[str, object], raw: bytes, why: str | None) -> Item:

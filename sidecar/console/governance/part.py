@@ -68,15 +68,19 @@ class _Governance:
             "beat": beat
             and disclosure.signed_item(self._hidden, beat.beat.sha256, beat.beat.body, beat.raw),
             "expiry": [
-                {"name": one.name, "not_after_ms": one.not_after, "status": one.status(now),
-                 **sentences.expiry(one, now)}
+                {
+                    "name": one.name,
+                    "not_after_ms": one.not_after,
+                    "status": one.status(now),
+                    **sentences.expiry(one, now),
+                }
                 for index, one in enumerate(
                     expiry.of_domain(view.trust, view.epoch, now, view.beats)
                 )
                 if index < EXPIRY_MIN or one.status(now) != "ok"
             ],
             "problems": [*sentences.problems(forgeries, view.conflicts)],
-        }  # fmt: skip
+        }
 
     async def objects(self, _: web.Request) -> web.Response:
         view, hidden = self._context.peers.view, self._hidden
@@ -99,12 +103,16 @@ class _Governance:
         count = integer_parameter(request, "count", 1, EPOCHS_MAX) or 20
         async with self._context.work.turn():
             found = await self._archive.epochs(last, count)
-        return json_answer({
-            "epochs": [
-                disclosure.signed_item(self._hidden, one.epoch.sha256, one.epoch.predicate, one.raw)
-                for one in found
-            ]
-        })  # fmt: skip
+        return json_answer(
+            {
+                "epochs": [
+                    disclosure.signed_item(
+                        self._hidden, one.epoch.sha256, one.epoch.predicate, one.raw
+                    )
+                    for one in found
+                ]
+            }
+        )
 
     async def enforcement(self, request: web.Request) -> web.Response:
         """Return digest -> text for the epochs that the history can list on one of its pages."""
@@ -136,18 +144,27 @@ class _Governance:
         sections: dict[tuple[str, ...], list[Finding]] = {}
         for one in review.findings:
             sections.setdefault((service,) if service else one.services, []).append(one)
-        return json_answer({
-            "from": first, "to": second, "effect": _effect(review.findings),
-            "looser": review.looser.value, "summary": sentences.difference(first, second, review),
-            "sections": [
-                {"services": names, "title": sentences.section_title(names),
-                 "effect": _effect(group),
-                 "changes": [
-                     disclosure.change_item(self._hidden, one.part, one.change) for one in group
-                 ]}
-                for names, group in sections.items()
-            ],
-        })  # fmt: skip
+        return json_answer(
+            {
+                "from": first,
+                "to": second,
+                "effect": _effect(review.findings),
+                "looser": review.looser.value,
+                "summary": sentences.difference(first, second, review),
+                "sections": [
+                    {
+                        "services": names,
+                        "title": sentences.section_title(names),
+                        "effect": _effect(group),
+                        "changes": [
+                            disclosure.change_item(self._hidden, one.part, one.change)
+                            for one in group
+                        ],
+                    }
+                    for names, group in sections.items()
+                ],
+            }
+        )
 
     async def log(self, _: web.Request) -> web.Response:
         context, documents = self._context, self._archive.documents

@@ -29,9 +29,13 @@ def sample(sightings: Sequence[Sighting], at_ms: int) -> Sample:
     rates = [1000 * one.recent.denied / max(1000, one.recent_ms) for one in figures if one.recent]
     backlogs = [one.backlog for one in counted if one.backlog is not None]
     return Sample(
-        at_ms, len(counted), len(leases), min(leases, default=None),
-        round(sum(rates), 1) if rates else None, sum(backlogs) if backlogs else None,
-    )  # fmt: skip
+        at_ms,
+        len(counted),
+        len(leases),
+        min(leases, default=None),
+        round(sum(rates), 1) if rates else None,
+        sum(backlogs) if backlogs else None,
+    )
 
 
 class History:
@@ -61,6 +65,10 @@ def _worst(old: Sample, new: Sample) -> Sample:
     rates = [one.denied_per_second for one in both if one.denied_per_second is not None]
     backlogs = [one.audit_backlog for one in both if one.audit_backlog is not None]
     return Sample(
-        old.at_ms, worse.total, worse.serving, min(leases, default=None), max(rates, default=None),
+        old.at_ms,
+        worse.total,
+        worse.serving,
+        min(leases, default=None),
+        max(rates, default=None),
         max(backlogs, default=None),
-    )  # fmt: skip
+    )

@@ -20,9 +20,19 @@ from sidecar.core.wording import list_names
 
 # Rows are lists, because 4,000 objects would repeat these names for half a megabyte per update.
 COLUMNS = (
-    "name", "service", "state", "kind", "cause", "reasons", "validations", "lease_left_ms", "epoch",
-    "version", "audit_backlog", "notes",
-)  # fmt: skip
+    "name",
+    "service",
+    "state",
+    "kind",
+    "cause",
+    "reasons",
+    "validations",
+    "lease_left_ms",
+    "epoch",
+    "version",
+    "audit_backlog",
+    "notes",
+)
 WARNINGS_MAX = 8
 COMPARISONS_MAX = 12
 FAULTS_MAX = 4
@@ -33,9 +43,15 @@ BEHIND_MIN_MS = 1_000  # the console reads the peers at different times
 OTHER_PEERS_MAX = 8  # that only the sidecars name
 
 VALIDATION_NAMES = (
-    "Synchronization", "Policy", "Routing", "Runtime integrity", "Telemetry", "Signatures",
-    "Audit log", "Consistency of the fleet",
-)  # fmt: skip
+    "Synchronization",
+    "Policy",
+    "Routing",
+    "Runtime integrity",
+    "Telemetry",
+    "Signatures",
+    "Audit log",
+    "Consistency of the fleet",
+)
 HOLDS, FAILS, NOT_KNOWN = "+", "-", "?"
 _VALIDATION_NUMBERS = range(1, len(VALIDATION_NAMES) + 1)
 
@@ -106,13 +122,19 @@ def _row(entry: Entry, differing: Sequence[str]) -> tuple[object, ...]:
         "mirror": body.counters.get("mirror"),
     }
     return (
-        instance.name, body.service, entry.state, entry.kind, entry.cause,
-        instance.reasons if is_known else (), validation_results(entry),
+        instance.name,
+        body.service,
+        entry.state,
+        entry.kind,
+        entry.cause,
+        instance.reasons if is_known else (),
+        validation_results(entry),
         entry.sighting.lease_left_ms if is_known else None,
         body.epoch.seq if body.epoch and figures.has_follower else None,
-        body.build[: differences.TEXT_MAX], entry.sighting.backlog,
+        body.build[: differences.TEXT_MAX],
+        entry.sighting.backlog,
         [*differing, *(note for note, applies in own.items() if applies and is_known)],
-    )  # fmt: skip
+    )
 
 
 def validation_results(entry: Entry) -> str:
@@ -249,11 +271,16 @@ def _describe_halts(context: Context, entries: Sequence[Entry]) -> list[dict[str
         effect = f"It applies to {stops:,} sidecar{'' if stops == 1 else 's'}."
         if value and kind in PARTIAL_KINDS:
             effect = "The gates stay open, and deny the requests that match."
-        halts.append({
-            "id": body.halt_id, "issued_ms": body.issued_at, "stops": stops, "effect": effect,
-            "title": f"A halt stops {f'{kind} {value}' if value else 'the whole fleet'}.",
-            "reason": context.hidden.reason(body.reason),
-        })  # fmt: skip
+        halts.append(
+            {
+                "id": body.halt_id,
+                "issued_ms": body.issued_at,
+                "stops": stops,
+                "effect": effect,
+                "title": f"A halt stops {f'{kind} {value}' if value else 'the whole fleet'}.",
+                "reason": context.hidden.reason(body.reason),
+            }
+        )
     return halts
 
 

@@ -58,12 +58,15 @@ class Reading:
     @property
     def awaits_entries(self) -> bool:
         """Whether pods have not yet had the time to write a second nonce entry."""
-        return any(
-            one.state == UNKNOWN
-            and one.member.life.entry
-            and one.member.silent_ms(self._previous.boot) < ENTRY_WAIT_MS
-            for one in self._watch.instances
-        ) and self._previous.boot - self._began.boot < CONFIRM_MAX_MS * NS_PER_MS  # fmt: skip
+        return (
+            any(
+                one.state == UNKNOWN
+                and one.member.life.entry
+                and one.member.silent_ms(self._previous.boot) < ENTRY_WAIT_MS
+                for one in self._watch.instances
+            )
+            and self._previous.boot - self._began.boot < CONFIRM_MAX_MS * NS_PER_MS
+        )
 
     def add(self, replies: Replies, members: Sequence[Member]) -> list[Instance]:
         """Return the instances whose reports are on the peers; `members` are the verified ones."""

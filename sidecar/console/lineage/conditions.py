@@ -30,11 +30,18 @@ _CODES = {word: code for code, reason in BY_CODE.items() for word in (code.lower
 _DECISIONS = {"permit": "permit", "permitted": "permit", "deny": "deny", "denied": "deny"}
 # The names of headers and of the fields of a record, so that a whole line can be pasted.
 _ALIASES = {
-    "traceparent": "trace", "trace_id": "trace", "decision_id": "id", "request": "id",
-    "x-epochgate-decision-id": "id", "x-epochgate-reason": "reason", "parent_id": "parent",
-    "subject_h": "subject", "tenant_h": "tenant", "verified-caller": "caller",
+    "traceparent": "trace",
+    "trace_id": "trace",
+    "decision_id": "id",
+    "request": "id",
+    "x-epochgate-decision-id": "id",
+    "x-epochgate-reason": "reason",
+    "parent_id": "parent",
+    "subject_h": "subject",
+    "tenant_h": "tenant",
+    "verified-caller": "caller",
     "x-epochgate-caller": "caller",
-}  # fmt: skip
+}
 
 
 def _matching(pattern: re.Pattern[str]) -> Callable[[str], str | None]:

@@ -65,13 +65,19 @@ class _Routes:
             return search.search(index, wanted, before), coverage.folders(index), doubts
 
         matches, folders, doubts = await self._index.read(read)
-        return json_answer({
-            "folders": folders, "doubts": doubts,
-            "conditions": wanted, "total": matches.total, "denied": matches.denied,
-            "is_counted": matches.is_counted, "family": _only_family(wanted, matches),
-            "decisions": [self._decision(row) for row in matches.rows],
-            "next": matches.next and ".".join(map(str, matches.next)),
-        })  # fmt: skip
+        return json_answer(
+            {
+                "folders": folders,
+                "doubts": doubts,
+                "conditions": wanted,
+                "total": matches.total,
+                "denied": matches.denied,
+                "is_counted": matches.is_counted,
+                "family": _only_family(wanted, matches),
+                "decisions": [self._decision(row) for row in matches.rows],
+                "next": matches.next and ".".join(map(str, matches.next)),
+            }
+        )
 
     async def family(self, request: web.Request) -> web.Response:
         decision_id, under = _decision_id(request), text_parameter(request, "under")

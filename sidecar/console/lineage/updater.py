@@ -101,11 +101,15 @@ class Updater:
             state="ready" if is_ready else "indexing",
             logs=sum(bool(log.stamps) for log in self._logs),
             records=sum(position.records for position in positions),
-            decisions=decisions, denied=denied, first_ms=first_ms, last_ms=last_ms,
+            decisions=decisions,
+            denied=denied,
+            first_ms=first_ms,
+            last_ms=last_ms,
             read_bytes=sum(position.offset for position in positions),
             total_bytes=sum(stamp.size for log in self._logs for stamp in log.stamps.values()),
-            problems=tuple(problems[:PROBLEMS_MAX]), problem_count=len(problems),
-        )  # fmt: skip
+            problems=tuple(problems[:PROBLEMS_MAX]),
+            problem_count=len(problems),
+        )
 
     def _problems(self, log: LogFolder) -> Iterator[str]:
         indexed = self._indexed.get(log.path, {})

@@ -113,20 +113,36 @@ def _columns(
     instance = _instance(entry.inst)
     caller = (entry.annotations or {}).get(CALLER_ANNOTATION)
     texts = (
-        entry.parent_id, entry.trace_id, entry.subject_h, tenant, entry.route, instance, caller,
-    )  # fmt: skip
+        entry.parent_id,
+        entry.trace_id,
+        entry.subject_h,
+        tenant,
+        entry.route,
+        instance,
+        caller,
+    )
     return (
-        entry.decision_id, checksum, entry.ts, int(entry.decision == "deny"), entry.reason,
-        entry.method, entry.path, *texts, *map(key, texts), *_outcome_columns(outcome),
-    )  # fmt: skip
+        entry.decision_id,
+        checksum,
+        entry.ts,
+        int(entry.decision == "deny"),
+        entry.reason,
+        entry.method,
+        entry.path,
+        *texts,
+        *map(key, texts),
+        *_outcome_columns(outcome),
+    )
 
 
 def _setup_columns(entry: StateChangeRecord) -> Iterable[object]:
     key_id, *tables = map(entry.detail.get, (KEY_ID_FIELD, "settings", "models"))
     return (
-        entry.ts, _instance(entry.inst), key_id if isinstance(key_id, str) else None,
+        entry.ts,
+        _instance(entry.inst),
+        key_id if isinstance(key_id, str) else None,
         *(msgspec.json.encode(one) if isinstance(one, dict) else None for one in tables),
-    )  # fmt: skip
+    )
 
 
 @functools.lru_cache(maxsize=64)

@@ -42,11 +42,22 @@ def asking(
 ) -> web.Response:
     """Return the form with these values, and with the error of an attempt."""
     fields = (
-        plain_element("label", name, element("small", "soft", hint), element("input", {
-            "name": key, "value": values.get(key), "autocomplete": "off", "spellcheck": "false",
-        }))
+        plain_element(
+            "label",
+            name,
+            element("small", "soft", hint),
+            element(
+                "input",
+                {
+                    "name": key,
+                    "value": values.get(key),
+                    "autocomplete": "off",
+                    "spellcheck": "false",
+                },
+            ),
+        )
         for key, (name, hint) in FIELDS.items()
-    )  # fmt: skip
+    )
     button = element("button", {"name": "make", "value": "1"}, "Make the report")
     return _page(
         "Make a report for an auditor.",
@@ -86,12 +97,18 @@ def progress(job: Job, now_ms: int) -> web.Response:
     headline, tone = _VERDICTS.get(job.status.verdict, _NOT_COMPLETE)
     if job.status.has_warnings and not tone:
         headline, tone = "The evidence is complete, but the report has warnings.", "soon"
-    return _page(headline, [
-        what, plain_element("p", plain_element("b", job.status.text)), notes,
-        plain_element("p", element("a", link, f"Download the report (zip, {size_mb:,.1f} MB)")),
-        plain_element("p", after),
-        plain_element("p", element("a", {"href": "report"}, "Make another report")),
-    ], tone=tone)  # fmt: skip
+    return _page(
+        headline,
+        [
+            what,
+            plain_element("p", plain_element("b", job.status.text)),
+            notes,
+            plain_element("p", element("a", link, f"Download the report (zip, {size_mb:,.1f} MB)")),
+            plain_element("p", after),
+            plain_element("p", element("a", {"href": "report"}, "Make another report")),
+        ],
+        tone=tone,
+    )
 
 
 def _page(verdict: str, content: Content, status: int = 200, tone: str = "") -> web.Response:

@@ -143,11 +143,14 @@ class Jobs:
     async def _make(self, job: Job, archive: int, scratch: Path) -> Status:
         config = self._context.config
         task = Task(
-            request=job.request, logs=[os.fsencode(folder) for folder in config.logs],
+            request=job.request,
+            logs=[os.fsencode(folder) for folder in config.logs],
             governance=[os.fsencode(folder) for folder in config.governance],
-            trust_file=os.fsencode(config.trust_file), scratch=os.fsencode(scratch),
-            archive=archive, name=job.name,
-        )  # fmt: skip
+            trust_file=os.fsencode(config.trust_file),
+            scratch=os.fsencode(scratch),
+            archive=archive,
+            name=job.name,
+        )
         process = await child_process.start(_MAKER, [archive])
         assert process.stdin is not None
         assert process.stdout is not None

@@ -66,10 +66,13 @@ class _Reports:
 
     async def progress(self, _request: web.Request) -> web.Response:
         job = self._jobs.running
-        return json_answer({
-            "is_running": job is not None, "step": job and job.status.text,
-            "started_ms": job and job.request.made_at_ms,
-        })  # fmt: skip
+        return json_answer(
+            {
+                "is_running": job is not None,
+                "step": job and job.status.text,
+                "started_ms": job and job.request.made_at_ms,
+            }
+        )
 
     async def download(self, request: web.Request) -> web.StreamResponse:
         self._check_settings()
@@ -111,10 +114,15 @@ class _Reports:
         if unknown := sorted(request.query.keys() - {*form.FIELDS, "make"}):
             known = ", ".join(form.FIELDS)
             raise ApiError(400, f'A report has no parameter "{unknown[0][:40]}". Use {known}.')
-        return self._jobs.start(Request(
-            period=_period(request, now_ms), made_by=self._visitor(request), made_at_ms=now_ms,
-            version=__version__, subject=_subject(request),
-        ))  # fmt: skip
+        return self._jobs.start(
+            Request(
+                period=_period(request, now_ms),
+                made_by=self._visitor(request),
+                made_at_ms=now_ms,
+                version=__version__,
+                subject=_subject(request),
+            )
+        )
 
     def _visitor(self, request: web.Request) -> str:
         header = self._context.config.user_header

@@ -72,9 +72,13 @@ class Access:
         """Add the cookie of a new session to a response."""
         ends = str(self._now().wall + SESSION_S * 1000)
         response.set_cookie(
-            _cookie_name(request), f"{ends}.{_seal(self._token() or '', ends)}",
-            max_age=SESSION_S, httponly=True, samesite="Lax", secure=request.secure,
-        )  # fmt: skip
+            _cookie_name(request),
+            f"{ends}.{_seal(self._token() or '', ends)}",
+            max_age=SESSION_S,
+            httponly=True,
+            samesite="Lax",
+            secure=request.secure,
+        )
 
     def _has_session(self, request: web.Request) -> bool:
         cookie = request.cookies.get(_cookie_name(request), "")

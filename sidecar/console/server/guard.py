@@ -111,9 +111,12 @@ class Guard:
         if reason != "no_token" and abs(now_ms - self._logged_ms.get(reason, 0)) >= LOG_PERIOD_MS:
             self._logged_ms[reason] = now_ms
             self._context.log.warning(
-                logs.CONSOLE, what="refused", reason=reason, client=request.remote,
+                logs.CONSOLE,
+                what="refused",
+                reason=reason,
+                client=request.remote,
                 host=request.headers.get("Host", "")[:100],
-            )  # fmt: skip
+            )
 
     async def _add_headers(self, _: web.Request, response: web.StreamResponse) -> None:
         for name, value in self._headers.items():

@@ -17,10 +17,15 @@ from sidecar.core.reason import Reason
 # Reasons whose denial says only that there is no lease, and not why no new one is granted.
 _NO_LEASE = frozenset(
     {
-        Reason.LEASE_EXPIRED, Reason.NOT_SYNCED, Reason.EPOCH_SUPERSEDED, Reason.KEY_REVOKED,
-        Reason.CLOCK_STEP, Reason.CLOCK_REGRESSION, Reason.SUSPEND_GAP,
+        Reason.LEASE_EXPIRED,
+        Reason.NOT_SYNCED,
+        Reason.EPOCH_SUPERSEDED,
+        Reason.KEY_REVOKED,
+        Reason.CLOCK_STEP,
+        Reason.CLOCK_REGRESSION,
+        Reason.SUSPEND_GAP,
     }
-)  # fmt: skip
+)
 # Waiting repairs no object that is refused for these reasons. But as causes they end with the next
 # beat: an authority writes it to peers that lost data, and a missing authority can return.
 _ENDED_BY_A_BEAT = frozenset({Reason.ROLLBACK, Reason.THRESHOLD_NOT_MET})

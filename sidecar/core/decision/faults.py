@@ -7,17 +7,22 @@ from sidecar.core.reason import Reason
 
 _REASONS_OF = {
     "disk": (
-        Reason.AUDIT_UNWRITABLE, Reason.AUDIT_BACKPRESSURE, Reason.CHECKPOINT_STALE,
-        Reason.AUDIT_BUDGET_FULL, Reason.STATE_UNWRITABLE,
+        Reason.AUDIT_UNWRITABLE,
+        Reason.AUDIT_BACKPRESSURE,
+        Reason.CHECKPOINT_STALE,
+        Reason.AUDIT_BUDGET_FULL,
+        Reason.STATE_UNWRITABLE,
     ),
     "audit log": (Reason.AUDIT_CHAIN_BREAK, Reason.AUDIT_INCONSISTENT, Reason.AUDIT_TRUNCATED),
     "witnesses": (Reason.CHECKPOINT_UNACKED,),
     "clock": (Reason.CLOCK_STEP, Reason.CLOCK_REGRESSION),
     "integrity": (
-        Reason.CODE_DIGEST_MISMATCH, Reason.CONFIG_DIGEST_MISMATCH, Reason.MODEL_DIGEST_MISMATCH,
+        Reason.CODE_DIGEST_MISMATCH,
+        Reason.CONFIG_DIGEST_MISMATCH,
+        Reason.MODEL_DIGEST_MISMATCH,
         Reason.INTEGRITY_STALE,
     ),
-}  # fmt: skip
+}
 
 
 def name_faults(codes: Sequence[str], figures: GateFigures) -> list[str]:

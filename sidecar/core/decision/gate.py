@@ -178,9 +178,12 @@ def runs_of(snapshot: Snapshot, route: Route, head: RequestHead, now: Now) -> Ru
 
 
 def check_partial_halts(
-    snapshot: Snapshot, partial_halts: PartialHalts, route: Route, head: RequestHead,
+    snapshot: Snapshot,
+    partial_halts: PartialHalts,
+    route: Route,
+    head: RequestHead,
     runs: Runs | None,
-) -> Permit | Denial | None:  # fmt: skip
+) -> Permit | Denial | None:
     """Decide about a request that a partial halt, the scope of the epoch or a budget may match.
 
     Returns:
@@ -241,9 +244,12 @@ def _check_parent(snapshot: Snapshot, route: Route, head: RequestHead) -> Permit
 
 
 def _deny_or_observe(
-    snapshot: Snapshot, route: Route, rule: Rule | None, head: RequestHead,
+    snapshot: Snapshot,
+    route: Route,
+    rule: Rule | None,
+    head: RequestHead,
     verdict: PolicyVerdict | None = None,
-) -> Permit | Denial:  # fmt: skip
+) -> Permit | Denial:
     """Deny a request that the policy does not permit, or permit it in the mode `observe`."""
     if is_observe_mode(snapshot):
         return Permit(snapshot, route, rule, Reason.POLICY_DENY)
@@ -257,9 +263,14 @@ def _evaluate_policy(
     """Decide about a WebSocket handshake, or about a request by a policy with expressions."""
     policy = snapshot.policy
     context = EvaluationContext(
-        head, snapshot.routes, snapshot.lease, snapshot.epoch, policy.workload, now,
+        head,
+        snapshot.routes,
+        snapshot.lease,
+        snapshot.epoch,
+        policy.workload,
+        now,
         parent=snapshot.parent_id(head),
-    )  # fmt: skip
+    )
     verdict = policy.evaluate(context)
     reason = verdict.reason
     if reason is None:

@@ -80,9 +80,13 @@ class PartialHalts:
     served_tools: frozenset[bytes] | None = None
 
     def check_request(
-        self, sources: Sources, table: RouteTable, route: Route, head: RequestHead,
+        self,
+        sources: Sources,
+        table: RouteTable,
+        route: Route,
+        head: RequestHead,
         runs: Runs | None = None,
-    ) -> Objection | None:  # fmt: skip
+    ) -> Objection | None:
         """Return why a request is denied, or None.
 
         Args:
@@ -241,9 +245,12 @@ def check_route_table(epoch: Epoch, policy: Policy, table: RouteTable) -> Reason
 
 @lru_cache(maxsize=128)
 def _check_names(
-    halted: frozenset[bytes], served: frozenset[bytes] | None, listed: ServedModels | None,
-    spelling: Spelling, names: tuple[bytes, ...],
-) -> Objection | None:  # fmt: skip
+    halted: frozenset[bytes],
+    served: frozenset[bytes] | None,
+    listed: ServedModels | None,
+    spelling: Spelling,
+    names: tuple[bytes, ...],
+) -> Objection | None:
     """Return why a request that names exactly these models is denied, or None."""
     runs = {name: listed.run_for(name, spelling) if listed else () for name in names}
     running = {model for models in runs.values() for model in models}

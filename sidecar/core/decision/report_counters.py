@@ -87,10 +87,13 @@ class GateFigures:
 def encode(figures: GateFigures) -> dict[str, int]:
     """Return the counters for a report."""
     numbers = {
-        SILENT_AFTER: figures.silent_after_ms, "recent-ms": figures.recent_ms,
-        "clock-wrong": int(figures.is_clock_wrong), "workers": figures.workers,
-        "failing-workers": figures.failing_workers, "no-follower": int(not figures.has_follower),
-    }  # fmt: skip
+        SILENT_AFTER: figures.silent_after_ms,
+        "recent-ms": figures.recent_ms,
+        "clock-wrong": int(figures.is_clock_wrong),
+        "workers": figures.workers,
+        "failing-workers": figures.failing_workers,
+        "no-follower": int(not figures.has_follower),
+    }
     counters = {name: number for name, number in numbers.items() if number}
     if figures.recent is not None:
         counters["recent-requests"] = figures.recent.requests

@@ -75,9 +75,14 @@ class LeaseGrant:
     def apply_to(self, snapshot: Snapshot) -> Snapshot:
         """Return a copy of a snapshot with this lease and its epoch, policy, routes and profile."""
         return replace(
-            snapshot, lease=self.lease, epoch=self.epoch, policy=self.policy, routes=self.routes,
-            profile=self.profile, no_lease_reason=Reason.LEASE_EXPIRED,
-        )  # fmt: skip
+            snapshot,
+            lease=self.lease,
+            epoch=self.epoch,
+            policy=self.policy,
+            routes=self.routes,
+            profile=self.profile,
+            no_lease_reason=Reason.LEASE_EXPIRED,
+        )
 
 
 def find_content(

@@ -120,9 +120,17 @@ class Measured:
 
 
 Event = (
-    RoundDue | PeerHinted | HaltHinted | CheckDue | Ticked | Measured
-    | PeerReplied | PeerFailed | Stored | StoreFailed
-)  # fmt: skip
+    RoundDue
+    | PeerHinted
+    | HaltHinted
+    | CheckDue
+    | Ticked
+    | Measured
+    | PeerReplied
+    | PeerFailed
+    | Stored
+    | StoreFailed
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -149,9 +149,14 @@ class ReplyEvaluator:
             results = ("ok", *results)
         beats = (beat for beat, _ in (*verified.beats, *verified.stale))
         return EvaluatedReply(
-            usable, verified.orders, conflicts, successor, tuple(faults), results,
+            usable,
+            verified.orders,
+            conflicts,
+            successor,
+            tuple(faults),
+            results,
             tuple(beat for beat in beats if not self._state.is_fast_forward(beat)),
-        )  # fmt: skip
+        )
 
     def beats_read(self, ended: Round) -> BeatsRead:
         """Return the beats of a round, with what is needed to tell who is at fault."""
@@ -163,9 +168,14 @@ class ReplyEvaluator:
             if (reported_at := evaluator.reported_at(beat)) is not None
         }
         return BeatsRead(
-            ended.sent, ended.verified_beats, sorted(trust.usable_keys(Role.BEAT, ended.sent.wall)),
-            trust.role_keys(Role.BEAT).threshold, evaluator.quorum, evaluator.lease_terms, reported,
-        )  # fmt: skip
+            ended.sent,
+            ended.verified_beats,
+            sorted(trust.usable_keys(Role.BEAT, ended.sent.wall)),
+            trust.role_keys(Role.BEAT).threshold,
+            evaluator.quorum,
+            evaluator.lease_terms,
+            reported,
+        )
 
     def _are_left_behind(
         self,

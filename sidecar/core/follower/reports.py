@@ -287,10 +287,15 @@ class Reporter:
 
     def _sign_report(self, nonce: bytes, content: ReportContent, now: Now) -> SentReport:
         body = report_content.make_body(
-            self._identity, self._domain, content, now,
-            previous=self._latest, nonce=nonce, ways=self.writer.counters,
+            self._identity,
+            self._domain,
+            content,
+            now,
+            previous=self._latest,
+            nonce=nonce,
+            ways=self.writer.counters,
             slower_ms=max(0, self._pace_ms - self._first_every_ms),
-        )  # fmt: skip
+        )
         payload = report_content.encode(body)
         sent = self._latest = SentReport(canonical.digest(payload), body.seq, now, now)
         self._sent[sent.sha256] = sent

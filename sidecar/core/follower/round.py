@@ -77,11 +77,29 @@ class Round:
     """
 
     __slots__ = (
-        "_no_quorum_cause", "acked", "asked", "deferred", "faults", "fetched_keys",
-        "fetches_from_all", "is_reporting", "is_settled", "is_steady", "is_void", "jitter",
-        "number", "proving_peer", "read_twice", "results", "sent", "steady_ms", "unmet",
-        "verified_beats", "votes", "waiting",
-    )  # fmt: skip
+        "_no_quorum_cause",
+        "acked",
+        "asked",
+        "deferred",
+        "faults",
+        "fetched_keys",
+        "fetches_from_all",
+        "is_reporting",
+        "is_settled",
+        "is_steady",
+        "is_void",
+        "jitter",
+        "number",
+        "proving_peer",
+        "read_twice",
+        "results",
+        "sent",
+        "steady_ms",
+        "unmet",
+        "verified_beats",
+        "votes",
+        "waiting",
+    )
 
     def __init__(self, number: int, sent: Now, jitter: float, peers: Sequence[PeerId]) -> None:
         self.number = number

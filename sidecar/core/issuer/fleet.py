@@ -191,9 +191,13 @@ class Fleet:
         return (self._new_max or POD_SHARES * NEW_MAX) // max(1, peers)
 
     def take(
-        self, offers: Sequence[Sequence[Offer]], now: Now, replies: int, behind_ms: int = 0,
+        self,
+        offers: Sequence[Sequence[Offer]],
+        now: Now,
+        replies: int,
+        behind_ms: int = 0,
         reads_for_all: int = 1,
-    ) -> None:  # fmt: skip
+    ) -> None:
         """Judge the offers of each peer in their order, and drop silent instances.
 
         Args:

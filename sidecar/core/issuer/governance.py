@@ -207,9 +207,13 @@ class GovernanceTracker:
         by = _signers(mark.envelope.encode(), epoch.MAX_BYTES, state)
         yield Entry(
             "epoch",
-            {"number": current.seq, "sha256": current.sha256, "by": by,
-             "reason": current.predicate.reason},
-        )  # fmt: skip
+            {
+                "number": current.seq,
+                "sha256": current.sha256,
+                "by": by,
+                "reason": current.predicate.reason,
+            },
+        )
 
     def _orders(self, state: IssuerState) -> Iterator[Entry]:
         new_orders = [

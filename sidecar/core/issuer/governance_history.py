@@ -56,9 +56,12 @@ class LogCopy:
     """
 
     def __init__(
-        self, signed_note: bytes, head: LogHead, unverified_records: Sequence[bytes],
+        self,
+        signed_note: bytes,
+        head: LogHead,
+        unverified_records: Sequence[bytes],
         known: "LogCopy | None" = None,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.signed_note, self.head = signed_note, head
         self.records = tuple(unverified_records[: head.size])
         self.leaves: tuple[bytes, ...] = ()
@@ -158,8 +161,14 @@ def beyond(copies: Iterable[LogCopy], heads: Iterable[LogHead]) -> list[LogHead]
 
 def about_log(head: LogHead, key: KeyId, reason: str) -> dict[str, Json]:
     """Return the fields of a record that says that a log was fetched again, or is lost."""
-    return {"what": "log", "origin": head.origin, "number": head.size, "sha256": head.root,
-            "by": [key], "reason": reason}  # fmt: skip
+    return {
+        "what": "log",
+        "origin": head.origin,
+        "number": head.size,
+        "sha256": head.root,
+        "by": [key],
+        "reason": reason,
+    }
 
 
 def conflict_entry(head: LogHead, signed_note: bytes, public: PublicKey) -> Entry:

@@ -55,8 +55,11 @@ PROBLEM_ANNOTATION = "denial-problem"
 RETRYABLE_ANNOTATION = "denial-retryable"
 ADDRESS_ANNOTATION = "upstream-address"
 PROBLEM_ANNOTATIONS = (
-    CAUSE_ANNOTATION, PROBLEM_ANNOTATION, RETRYABLE_ANNOTATION, ADDRESS_ANNOTATION,
-)  # fmt: skip
+    CAUSE_ANNOTATION,
+    PROBLEM_ANNOTATION,
+    RETRYABLE_ANNOTATION,
+    ADDRESS_ANNOTATION,
+)
 # The `resp_h` in the outcome of a gRPC call.
 GRPC_STATUS_TEXTS = {code: f"grpc_status={code.value}" for code in GrpcCode}
 _GRPC_CODES = {text: code for code, text in GRPC_STATUS_TEXTS.items()}
@@ -183,9 +186,22 @@ class OutcomeRecord(Strict, frozen=True):
 
 
 StateType = Literal[
-    "start", "stop", "transition", "sync", "lifecycle", "trust", "epoch", "beat", "halt", "clear",
-    "conflict", "recovered", "gap", "runtime", "prune",
-]  # fmt: skip
+    "start",
+    "stop",
+    "transition",
+    "sync",
+    "lifecycle",
+    "trust",
+    "epoch",
+    "beat",
+    "halt",
+    "clear",
+    "conflict",
+    "recovered",
+    "gap",
+    "runtime",
+    "prune",
+]
 
 
 class StateChangeRecord(Strict, frozen=True):
@@ -225,9 +241,21 @@ def check_names(boot_id: str, instance: str) -> None:
         ProtocolError: One of them is not valid in a record.
     """
     sample = OutcomeRecord(
-        boot=boot_id, decision_id="", dur_us=0, inst=instance, outcome="permit", prev=FIRST_PREV,
-        reason=None, resp_h=None, sent=False, seq=0, status=0, ts=0, type="outcome", v=1,
-    )  # fmt: skip
+        boot=boot_id,
+        decision_id="",
+        dur_us=0,
+        inst=instance,
+        outcome="permit",
+        prev=FIRST_PREV,
+        reason=None,
+        resp_h=None,
+        sent=False,
+        seq=0,
+        status=0,
+        ts=0,
+        type="outcome",
+        v=1,
+    )
     parse(canonical.dump(sample))
 
 

@@ -160,8 +160,16 @@ def changes_nothing(before: Predicate, after: Predicate) -> bool:
         return False
     # Only the fields that may differ are listed, so that a field added later counts as a change.
     free = (
-        "seq", "prev_sha256", "trust", "issued_at", "not_before", "not_after", "activation",
-        "removes", "reason", "services",
-    )  # fmt: skip
+        "seq",
+        "prev_sha256",
+        "trust",
+        "issued_at",
+        "not_before",
+        "not_after",
+        "activation",
+        "removes",
+        "reason",
+        "services",
+    )
     aligned = msgspec.structs.replace(after, **{name: getattr(before, name) for name in free})
     return aligned == before and after.not_after >= before.not_after

@@ -40,10 +40,19 @@ def encode(whole: bytes) -> bytes:
     fleet, log = body.fleet, body.gov_log
     previous = _NO_PREVIOUS if body.prev_sha256 is None else bytes.fromhex(body.prev_sha256)
     return _LAYOUT.pack(
-        FORM, Frame(body).id, body.seq, body.issued_at, previous,
-        bytes.fromhex(fleet.root), fleet.size, fleet.expected, fleet.diverged,
-        log.size, bytes.fromhex(log.root), dict(sealed.signatures)[KeyId(body.issuer)],
-    )  # fmt: skip
+        FORM,
+        Frame(body).id,
+        body.seq,
+        body.issued_at,
+        previous,
+        bytes.fromhex(fleet.root),
+        fleet.size,
+        fleet.expected,
+        fleet.diverged,
+        log.size,
+        bytes.fromhex(log.root),
+        dict(sealed.signatures)[KeyId(body.issuer)],
+    )
 
 
 def frame_id(short: bytes) -> bytes:
@@ -72,9 +81,19 @@ class Frame:
         if len(short) != BYTES:
             return None
         (
-            form, frame, seq, issued_at, previous, root, size, expected, diverged,
-            log_size, log_root, signature,
-        ) = _LAYOUT.unpack(short)  # fmt: skip
+            form,
+            frame,
+            seq,
+            issued_at,
+            previous,
+            root,
+            size,
+            expected,
+            diverged,
+            log_size,
+            log_root,
+            signature,
+        ) = _LAYOUT.unpack(short)
         is_in_range = seq >= 1 and max(seq, issued_at, log_size) < canonical.INTEGER_LIMIT
         if form != FORM or frame != self.id or not is_in_range:
             return None

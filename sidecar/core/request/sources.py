@@ -100,11 +100,26 @@ class Sources:
     """
 
     __slots__ = (
-        "_any_type", "_by_key", "_declared", "_has_further", "_head", "_json", "_known",
-        "_last_without_tools", "grpc_max_bytes", "grpc_methods", "lists_sources", "max_bytes",
-        "only_listed", "reads_calls", "reads_model", "runs_models", "runs_tools", "separator",
+        "_any_type",
+        "_by_key",
+        "_declared",
+        "_has_further",
+        "_head",
+        "_json",
+        "_known",
+        "_last_without_tools",
+        "grpc_max_bytes",
+        "grpc_methods",
+        "lists_sources",
+        "max_bytes",
+        "only_listed",
+        "reads_calls",
+        "reads_model",
+        "runs_models",
+        "runs_tools",
+        "separator",
         "spelling",
-    )  # fmt: skip
+    )
 
     def __init__(self, model: ModelDeclaration = UNSET, tools: ToolsDeclaration = UNSET) -> None:
         self.runs_models, self.runs_tools = model != "none", tools != "none"
@@ -133,8 +148,12 @@ class Sources:
             self.max_bytes = max(self.max_bytes, tools.max_bytes)
             keys += [key for key in (field_values.METHOD, field_values.TOOL) if key not in keys]
         self._declared = (
-            sources, self.lists_sources, self.separator, self._any_type, self.reads_calls,
-        )  # fmt: skip
+            sources,
+            self.lists_sources,
+            self.separator,
+            self._any_type,
+            self.reads_calls,
+        )
         self._head = HeadFields(sources)
         self._json = JsonFields(keys, has_batches=self.reads_calls) if keys else None
         self._known: dict[tuple[object, ...], Invocation] = {}
@@ -403,8 +422,14 @@ class BodyReader:
     """
 
     __slots__ = (
-        "_backlog", "_decompressor", "_head", "_scanner", "_sources", "is_refused", "problem",
-    )  # fmt: skip
+        "_backlog",
+        "_decompressor",
+        "_head",
+        "_scanner",
+        "_sources",
+        "is_refused",
+        "problem",
+    )
 
     def __init__(self, sources: Sources, head: RequestHead) -> None:
         self._sources = sources

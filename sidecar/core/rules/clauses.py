@@ -49,11 +49,20 @@ from sidecar.core.rules.policy_body import (
 # Readers take these annotations for statements of the gate, so a policy cannot write them.
 _GATE_ANNOTATIONS = frozenset(
     {
-        AUTHZ_ANNOTATION, MODEL_ANNOTATION, TEST_ANNOTATION, WEBSOCKET_ANNOTATION, "mirror",
-        RPC_METHOD_ANNOTATION, RUNS_ANNOTATION, SERVED_MODEL_ANNOTATION, TOOL_ANNOTATION,
-        CALLER_ANNOTATION, GRPC_ANNOTATION, *PROBLEM_ANNOTATIONS,
+        AUTHZ_ANNOTATION,
+        MODEL_ANNOTATION,
+        TEST_ANNOTATION,
+        WEBSOCKET_ANNOTATION,
+        "mirror",
+        RPC_METHOD_ANNOTATION,
+        RUNS_ANNOTATION,
+        SERVED_MODEL_ANNOTATION,
+        TOOL_ANNOTATION,
+        CALLER_ANNOTATION,
+        GRPC_ANNOTATION,
+        *PROBLEM_ANNOTATIONS,
     }
-)  # fmt: skip
+)
 MESSAGE_MAX: Final = 256  # characters
 ANNOTATION_MAX: Final = 256  # characters, after escaping
 

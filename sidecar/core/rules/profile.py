@@ -198,12 +198,18 @@ def is_looser(before: Profile, after: Profile) -> bool:
         or any(
             getattr(after, name) < getattr(before, name)
             for name in (
-                "skew_ms", "peers", "read", "write", "strict", "omits_paths", "witnesses",
+                "skew_ms",
+                "peers",
+                "read",
+                "write",
+                "strict",
+                "omits_paths",
+                "witnesses",
                 "parent_required",
             )
         )
         or not anchors[before.freshness] <= anchors[after.freshness]
-    )  # fmt: skip
+    )
 
 
 def _is_wider(before: int | None, after: int | None) -> bool:

@@ -49,10 +49,19 @@ EXEMPT_MESSAGE_MAX_BYTES = 1024
 # (`gate/proxy/http1/header_names.py`) and the upstream therefore never sees them.
 _NO_ATTRIBUTES = frozenset(
     {
-        "connection", "content-length", "expect", "http2-settings", "keep-alive", "proxy", "te",
-        "trailer", "transfer-encoding", "upgrade", "x-epochgate",
+        "connection",
+        "content-length",
+        "expect",
+        "http2-settings",
+        "keep-alive",
+        "proxy",
+        "te",
+        "trailer",
+        "transfer-encoding",
+        "upgrade",
+        "x-epochgate",
     }
-)  # fmt: skip
+)
 _NO_ATTRIBUTE_PREFIXES = ("proxy-", "x-epochgate-")
 
 
@@ -179,7 +188,7 @@ class RouteTable:
         "sha256",
         "tenant_header",
         "tenant_is_caller",
-    )  # fmt: skip
+    )
 
     def __init__(self, body: RouteTableBody, raw: bytes) -> None:
         self.name = body.name

@@ -26,9 +26,18 @@ class Rule:
     """
 
     __slots__ = (
-        "callers", "conditions", "drain_ms", "headers", "methods", "name", "permits", "runs",
-        "skips_websocket", "stream_ms", "validations",
-    )  # fmt: skip
+        "callers",
+        "conditions",
+        "drain_ms",
+        "headers",
+        "methods",
+        "name",
+        "permits",
+        "runs",
+        "skips_websocket",
+        "stream_ms",
+        "validations",
+    )
 
     def __init__(
         self, body: RuleBody, policy_validations: tuple[Clause, ...], getters: Getters

@@ -19,9 +19,12 @@ CONNECTION_LIMITS = (
 )
 # What deploy/redis/redis.conf had before there were accounts for services.
 _EARLIER = (
-    "maxmemory 256mb", "maxmemory-policy noeviction", "maxmemory-clients 0", "maxclients 10000",
+    "maxmemory 256mb",
+    "maxmemory-policy noeviction",
+    "maxmemory-clients 0",
+    "maxclients 10000",
     "client-output-buffer-limit pubsub 1mb 256kb 10",
-)  # fmt: skip
+)
 _EARLIER_COMMENTS = ("# Refuse writes when", "# Do not disconnect", "# Disconnect subscribers")
 
 

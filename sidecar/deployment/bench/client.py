@@ -173,9 +173,12 @@ class Client:
     ) -> aiohttp.ClientResponse:
         async def request() -> aiohttp.ClientResponse:
             return await self._session.request(
-                "GET" if body is None else "POST", self._base + path, headers=headers, data=body,
+                "GET" if body is None else "POST",
+                self._base + path,
+                headers=headers,
+                data=body,
                 allow_redirects=False,
-            )  # fmt: skip
+            )
 
         try:
             return await request()

@@ -149,9 +149,12 @@ def to_timing(client: Client, response: Response, due_ms: float, sent_ms: float)
 
 
 async def _run_turn(
-    clients: Sequence[Client], index: int, workload: Workload, schedule: Schedule,
+    clients: Sequence[Client],
+    index: int,
+    workload: Workload,
+    schedule: Schedule,
     arrivals: Sequence[float],
-) -> Turn:  # fmt: skip
+) -> Turn:
     def read_usage() -> list[Usage | None]:
         return [one.side.read_usage() if one.side.read_usage else None for one in clients]
 

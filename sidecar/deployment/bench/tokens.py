@@ -11,9 +11,21 @@ EVENT_STREAM = "text/event-stream"
 _JSON_LINES = ("application/x-ndjson", "application/jsonl")
 # Where the formats of OpenAI, Anthropic, Ollama, TGI and Triton put generated text.
 _TEXT_KEYS = (
-    "choices", "delta", "message", "token", "content", "text", "text_output", "response",
-    "reasoning", "reasoning_content", "thinking", "tool_calls", "function", "arguments",
-)  # fmt: skip
+    "choices",
+    "delta",
+    "message",
+    "token",
+    "content",
+    "text",
+    "text_output",
+    "response",
+    "reasoning",
+    "reasoning_content",
+    "thinking",
+    "tool_calls",
+    "function",
+    "arguments",
+)
 
 Chunks = Sequence[tuple[float, bytes]]  # the time of arrival in ms, and the bytes
 

@@ -52,9 +52,12 @@ class Workload:
 def chat_body(model: str, tokens: int) -> dict[str, Any]:
     """Return the body of a streamed chat completion."""
     return {
-        "model": model, "messages": [{"role": "user", "content": _PROMPT}], "max_tokens": tokens,
-        "temperature": 0, "stream": True,
-    }  # fmt: skip
+        "model": model,
+        "messages": [{"role": "user", "content": _PROMPT}],
+        "max_tokens": tokens,
+        "temperature": 0,
+        "stream": True,
+    }
 
 
 def _with_prefix(value: object, word: str) -> object:

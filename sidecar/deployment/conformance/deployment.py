@@ -177,18 +177,23 @@ class Deployment(Fleet):
 
     def _add_gate(self, name: str) -> Gate:
         copy = {"name": "copy", "kind": "redis", "url": f"redis://{HOST}:{self.peers[-1].port}"}
-        sidecar = self.add_sidecar(name, {
-            "region": name,
-            "audit": {
-                "checkpointPeriod": "200ms", "sinks": [copy],
-                "witnesses": [{"url": self.public_url}],
+        sidecar = self.add_sidecar(
+            name,
+            {
+                "region": name,
+                "audit": {
+                    "checkpointPeriod": "200ms",
+                    "sinks": [copy],
+                    "witnesses": [{"url": self.public_url}],
+                },
+                "parent": {"keyFile": PARENT_KEY},
+                "integrity": {
+                    "period": "1s",
+                    "files": [{"name": "weights", "path": f"{name}.weights"}],
+                },
+                "drain": {"timeout": "500ms"},
             },
-            "parent": {"keyFile": PARENT_KEY},
-            "integrity": {
-                "period": "1s", "files": [{"name": "weights", "path": f"{name}.weights"}],
-            },
-            "drain": {"timeout": "500ms"},
-        })  # fmt: skip
+        )
         gate = Gate(sidecar, self.limit_s)
         gate.view.transport, gate.view.trusted = self.transport, self.folder / CERT_FILE
         return gate

@@ -55,9 +55,14 @@ def from_state(unchecked: Mapping[str, object], now_ms: int) -> tuple[Run, dict[
         state = _State()
     epoch = state.epoch
     run = Run(
-        now_ms, __version__, "installation", state.instance, state.version, state.domain,
+        now_ms,
+        __version__,
+        "installation",
+        state.instance,
+        state.version,
+        state.domain,
         None if epoch is None else epoch.seq,
-    )  # fmt: skip
+    )
     if epoch is None:
         return run, {}
     return run, requirement_results.not_demanded(

@@ -105,10 +105,16 @@ class RogueAuthority:
         """
         before, now = self.newest_epoch(), clock.now().wall
         fields = {
-            "seq": before.seq + 1, "prev_sha256": before.sha256, "issued_at": now,
-            "trust": self._trust_ref, "not_before": now - 60_000, "not_after": now + DAY_MS,
-            "reason": "conformance", "activation": LEASE, **changes,
-        }  # fmt: skip
+            "seq": before.seq + 1,
+            "prev_sha256": before.sha256,
+            "issued_at": now,
+            "trust": self._trust_ref,
+            "not_before": now - 60_000,
+            "not_after": now + DAY_MS,
+            "reason": "conformance",
+            "activation": LEASE,
+            **changes,
+        }
         body = epoch.encode_statement(msgspec.structs.replace(before.predicate, **fields))
         signers = [signer.load(self._keys / f"epoch-{number}.key") for number in (1, 2)]
         whole = sign(epoch.PAYLOAD_TYPE, body, *signers)
@@ -145,10 +151,15 @@ class RogueAuthority:
         self.seq = changes.get("seq", self.seq + 1)
         current = self.epoch or self.newest_epoch()
         fields = {
-            "issuer": self._beat_key.key_id, "seq": self.seq, "prev_sha256": None,
-            "issued_at": clock.now().wall, "fleet": NO_FLEET, "trust": self._trust_ref,
-            "epoch": Mark(seq=current.seq, sha256=current.sha256), **changes,
-        }  # fmt: skip
+            "issuer": self._beat_key.key_id,
+            "seq": self.seq,
+            "prev_sha256": None,
+            "issued_at": clock.now().wall,
+            "fleet": NO_FLEET,
+            "trust": self._trust_ref,
+            "epoch": Mark(seq=current.seq, sha256=current.sha256),
+            **changes,
+        }
         self.issued_at[self.seq] = fields["issued_at"]
         body = canonical.dump(msgspec.structs.replace(self._authority_beat(), **fields))
         return sign(beat.PAYLOAD_TYPE, body, self._beat_key)

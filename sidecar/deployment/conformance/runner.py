@@ -24,9 +24,17 @@ REPEATS = 4  # of a check that a pause of a sidecar has spoiled
 
 # Errors that a deployment can cause. Other errors are bugs in the checks and end the command.
 FAILURES = (
-    BrokenError, CliError, ProtocolError, aiohttp.ClientError, RedisError, OSError, LookupError,
-    ValueError, TypeError, PausedError,
-)  # fmt: skip
+    BrokenError,
+    CliError,
+    ProtocolError,
+    aiohttp.ClientError,
+    RedisError,
+    OSError,
+    LookupError,
+    ValueError,
+    TypeError,
+    PausedError,
+)
 
 
 async def on_deployment(check: Check[Deployment], deployment: Deployment) -> Result:

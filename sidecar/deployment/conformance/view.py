@@ -217,9 +217,13 @@ class View:
         return context
 
     async def _over_http2(
-        self, method: str, path: str, body: Mapping[str, object] | None, headers: Mapping[str, str],
+        self,
+        method: str,
+        path: str,
+        body: Mapping[str, object] | None,
+        headers: Mapping[str, str],
         on_start: Callable[[Answer], None] | None = None,
-    ) -> Answer:  # fmt: skip
+    ) -> Answer:
         """Send a request to `inbound`. With `on_start`, a response that was cut counts, too."""
         if self.inbound not in self._http2_clients:
             self._http2_clients[self.inbound] = Http2Client(self.inbound, self._tls)

@@ -82,9 +82,16 @@ def policy_text(*, lists_models: bool, has_parents: bool) -> str:
 def halt(fleet: Fleet, reason: str) -> str:
     """Halt the whole fleet with one halt key, and return the ID of the halt."""
     output = fleet.command(
-        "halt", "--config", "authority.yaml", "--reason", reason,
-        "--key", "trust/keys/halt-1.key", "-o", "json",
-    )  # fmt: skip
+        "halt",
+        "--config",
+        "authority.yaml",
+        "--reason",
+        reason,
+        "--key",
+        "trust/keys/halt-1.key",
+        "-o",
+        "json",
+    )
     halt_id: str = json.loads(output)["halt_id"]
     return halt_id
 

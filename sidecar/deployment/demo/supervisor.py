@@ -120,9 +120,19 @@ class Supervisor:
         text = policy_text(lists_models=request.lists_models, has_parents=request.has_parents)
         (self._fleet.folder / name).write_text(text)
         output = self._fleet.command(
-            "epoch", "issue", "--config", "authority.yaml", "--policy", name, "--keep",
-            "--reason", request.reason, *EPOCH_KEYS, "-o", "json",
-        )  # fmt: skip
+            "epoch",
+            "issue",
+            "--config",
+            "authority.yaml",
+            "--policy",
+            name,
+            "--keep",
+            "--reason",
+            request.reason,
+            *EPOCH_KEYS,
+            "-o",
+            "json",
+        )
         return int(json.loads(output)["epoch"])
 
 

@@ -36,11 +36,16 @@ def write(cert_file: Path, key_file: Path) -> None:
     start = datetime.fromtimestamp(clock.now().wall / 1000, UTC) - timedelta(minutes=1)
     dates = [_der(_TIME, f"{date:%y%m%d%H%M%S}Z".encode()) for date in (start, start + LIFE)]
     signed = _der(
-        _SEQUENCE, _der(_VERSION, _der(_INTEGER, b"\2")), _der(_INTEGER, b"\1"), algorithm, name,
-        _der(_SEQUENCE, *dates), name,
+        _SEQUENCE,
+        _der(_VERSION, _der(_INTEGER, b"\2")),
+        _der(_INTEGER, b"\1"),
+        algorithm,
+        name,
+        _der(_SEQUENCE, *dates),
+        name,
         _der(_SEQUENCE, algorithm, _der(_BITS, b"\0", bytes(key.verify_key))),
         _der(_EXTENSIONS, _der(_SEQUENCE, alt_name)),
-    )  # fmt: skip
+    )
     cert = _der(_SEQUENCE, signed, algorithm, _der(_BITS, b"\0", key.sign(signed).signature))
     cert_file.write_text(ssl.DER_cert_to_PEM_cert(cert))
     private = _der(_SEQUENCE, _der(_INTEGER, b"\0"), algorithm, _der(_BYTES, _der(_BYTES, seed)))

@@ -122,9 +122,7 @@ def write(file: Path, kind: str, name: str, spec: Spec) -> None:
 
 def manifest(kind: str, name: str, spec: Spec) -> str:
     """Return the text of a manifest."""
-    document = {
-        "apiVersion": API, "kind": kind, "metadata": {"name": name}, "spec": dict(spec),
-    }  # fmt: skip
+    document = {"apiVersion": API, "kind": kind, "metadata": {"name": name}, "spec": dict(spec)}
     return dump(document)
 
 

@@ -79,9 +79,14 @@ class Fleet:
     """
 
     def __init__(
-        self, folder: Path, domain: str, timing: Timing, *, has_accounts: bool = False,
+        self,
+        folder: Path,
+        domain: str,
+        timing: Timing,
+        *,
+        has_accounts: bool = False,
         transport: Transport = Transport.HTTP1,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self.transport = transport
         self.folder, self.domain, self.timing = folder, domain, timing
         *ports, public = processes.free_ports(4)
@@ -202,9 +207,21 @@ class Fleet:
         (self.folder / "policy.yaml").write_text(POLICY + MODELS)
         (self.folder / "policy-2.yaml").write_text(POLICY)
         self.command(
-            "trust", "init", "--domain", self.domain, "--out", "trust", "--peers", "3",
-            "--read-quorum", "2", "--write-quorum", "2", *self.timing.trust_options, *trust_options,
-        )  # fmt: skip
+            "trust",
+            "init",
+            "--domain",
+            self.domain,
+            "--out",
+            "trust",
+            "--peers",
+            "3",
+            "--read-quorum",
+            "2",
+            "--write-quorum",
+            "2",
+            *self.timing.trust_options,
+            *trust_options,
+        )
 
     def write(self, name: str, kind: str, spec: Spec) -> None:
         """Write a manifest to the file `name`.yaml."""
@@ -218,11 +235,15 @@ class Fleet:
         self.upstream.wait_for("its port", lambda: bool(self.upstream.lines()))
         address = f"{HOST}:{self.upstream.lines()[0]}"
         upstream = {"address": address, "protocol": "http2"} if self.transport.is_http2 else address
-        self.write("routes", "RouteTable", {
-            "upstreams": {"model": upstream},
-            "routes": [{"name": "model", "paths": ["/v1/**"], "upstream": "model"}],
-            "exempt": [{"target": "/health", "upstream": "model"}],
-        })  # fmt: skip
+        self.write(
+            "routes",
+            "RouteTable",
+            {
+                "upstreams": {"model": upstream},
+                "routes": [{"name": "model", "paths": ["/v1/**"], "upstream": "model"}],
+                "exempt": [{"target": "/health", "upstream": "model"}],
+            },
+        )
         self.command(*self.issue_command("policy.yaml", "--reason", "the first epoch"))
         self.authority.start()
 
@@ -234,9 +255,17 @@ class Fleet:
     def issue_command(policy: str, *options: str, routes: str = "routes.yaml") -> tuple[str, ...]:
         """Return the command that signs and publishes the next epoch with two epoch keys."""
         return (
-            "epoch", "issue", "--config", "authority.yaml", "--policy", policy,
-            "--routes", routes, *options, *EPOCH_KEYS,
-        )  # fmt: skip
+            "epoch",
+            "issue",
+            "--config",
+            "authority.yaml",
+            "--policy",
+            policy,
+            "--routes",
+            routes,
+            *options,
+            *EPOCH_KEYS,
+        )
 
     def run(self, *arguments: str) -> Finished:
         """Run an `epochgate` command in the folder, and append it to `commands.sh` there."""
@@ -277,8 +306,12 @@ def run_command(folder: Path, *arguments: str) -> Finished:
     """Run an `epochgate` command in a folder."""
     done = subprocess.run(  # noqa: S603 - our own command line
         [str(part) for part in epochgate(*arguments)],
-        cwd=folder, capture_output=True, text=True, check=False, timeout=COMMAND_S,
-    )  # fmt: skip
+        cwd=folder,
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=COMMAND_S,
+    )
     return Finished(done.returncode, done.stdout, done.stderr)
 
 

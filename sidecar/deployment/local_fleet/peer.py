@@ -39,9 +39,14 @@ class Peer(Process):
         self.id, self.port = f"p{number}", port
         username, password = (None, None) if accounts is None else accounts.administrator
         self.client = Redis(
-            HOST, port, username=username, password=password,
-            protocol=2, socket_timeout=1, retry=Retry(NoBackoff(), 0),
-        )  # fmt: skip
+            HOST,
+            port,
+            username=username,
+            password=password,
+            protocol=2,
+            socket_timeout=1,
+            retry=Retry(NoBackoff(), 0),
+        )
 
     @property
     def entry(self) -> dict[str, str]:

@@ -53,9 +53,13 @@ def completion(body: dict[str, Any]) -> dict[str, Any]:
     choice = {"index": 0, "message": message, "finish_reason": "stop"}
     usage = {"prompt_tokens": 1, "completion_tokens": count, "total_tokens": count + 1}
     return {
-        "id": "demo", "object": "chat.completion", "created": 0, "model": "demo",
-        "choices": [choice], "usage": usage,
-    }  # fmt: skip
+        "id": "demo",
+        "object": "chat.completion",
+        "created": 0,
+        "model": "demo",
+        "choices": [choice],
+        "usage": usage,
+    }
 
 
 async def events(body: dict[str, Any]) -> AsyncIterator[bytes]:
@@ -166,8 +170,10 @@ async def _listen_http2(seen: int, port: int, context: ssl.SSLContext | None) ->
 
     server = await asyncio.get_running_loop().create_server(
         lambda: cast("asyncio.Protocol", Http2Connection(note_head, respond_over_http2)),
-        HOST, port, ssl=context,
-    )  # fmt: skip
+        HOST,
+        port,
+        ssl=context,
+    )
     return int(server.sockets[0].getsockname()[1])
 
 

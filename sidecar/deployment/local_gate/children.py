@@ -55,9 +55,14 @@ class _Child(Process):
     def _spawn(self, command: Sequence[str], output: BinaryIO) -> subprocess.Popen[bytes]:
         passed = {} if self.listener is None else {SOCKET_VARIABLE: str(self.listener.fileno())}
         process = subprocess.Popen(  # noqa: S603 - our own command line
-            command, stdout=output, stderr=output, stdin=subprocess.DEVNULL, start_new_session=True,
-            env=os.environ | passed, pass_fds=[int(number) for number in passed.values()],
-        )  # fmt: skip
+            command,
+            stdout=output,
+            stderr=output,
+            stdin=subprocess.DEVNULL,
+            start_new_session=True,
+            env=os.environ | passed,
+            pass_fds=[int(number) for number in passed.values()],
+        )
         if self.name == _CONSOLE:
             with contextlib.suppress(OSError):  # the command itself has a still lower priority
                 os.setpriority(os.PRIO_PROCESS, process.pid, _CONSOLE_NICENESS)
@@ -186,9 +191,13 @@ def supervised(logs: Path) -> Iterator[Children]:
     if handlers[signal.SIGHUP] is signal.SIG_IGN:  # started with nohup
         del handlers[signal.SIGHUP]
     with subprocess.Popen(  # noqa: S603 - our own command line
-        ["/bin/sh", "-c", _END_ORPHANS], bufsize=0, stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, start_new_session=True,
-    ) as guard:  # fmt: skip
+        ["/bin/sh", "-c", _END_ORPHANS],
+        bufsize=0,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.DEVNULL,
+        stderr=subprocess.DEVNULL,
+        start_new_session=True,
+    ) as guard:
         assert guard.stdin is not None
         children = Children(logs, guard.stdin)
         try:

@@ -12,9 +12,15 @@ from sidecar.runtime.config.sections import Address
 # Some servers answer all paths alike. A status counts only if it differs from that of this path.
 _NO_SUCH_PATH = "/epochgate-probe"
 _PATHS = (
-    "/v1/models", "/api/tags", "/v2/health/ready", "/v2", "/info", "/health/liveliness",
-    "/schema.json", _NO_SUCH_PATH,
-)  # fmt: skip
+    "/v1/models",
+    "/api/tags",
+    "/v2/health/ready",
+    "/v2",
+    "/info",
+    "/health/liveliness",
+    "/schema.json",
+    _NO_SUCH_PATH,
+)
 _BY_MODEL_OWNER = {"vllm": "vllm", "sglang": "sglang", "llamacpp": "llama-cpp"}
 
 

@@ -136,10 +136,13 @@ def _kustomization(plan: Plan, resources: list[str]) -> str:
         for role in plan.authorities
     ]
     document = {
-        "apiVersion": "kustomize.config.k8s.io/v1beta1", "kind": "Kustomization",
-        "namespace": _namespace(plan), "resources": resources, "configMapGenerator": maps,
+        "apiVersion": "kustomize.config.k8s.io/v1beta1",
+        "kind": "Kustomization",
+        "namespace": _namespace(plan),
+        "resources": resources,
+        "configMapGenerator": maps,
         "secretGenerator": secrets,
         # With new names, a new trust document would restart both authorities at the same time.
         "generatorOptions": {"disableNameSuffixHash": True},
-    }  # fmt: skip
+    }
     return yaml.safe_dump(document, sort_keys=False)

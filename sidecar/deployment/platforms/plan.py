@@ -105,11 +105,15 @@ class Plan:
         roles: list[Role] = []
         for number in keys.AUTHORITIES:
             name, ports = f"authority-{number}", specs.AUTHORITY_PORTS[number]
-            roles.append(Role(
-                "authority", name, f"{name}.yaml" if roles else "authority.yaml",
-                specs.authority(number, peers, *map(self.port, ports)),
-                (f"{keys.FOLDER}/{name}", accounts.password_file(accounts.WRITER)),
-            ))  # fmt: skip
+            roles.append(
+                Role(
+                    "authority",
+                    name,
+                    f"{name}.yaml" if roles else "authority.yaml",
+                    specs.authority(number, peers, *map(self.port, ports)),
+                    (f"{keys.FOLDER}/{name}", accounts.password_file(accounts.WRITER)),
+                )
+            )
         return roles
 
     @property
@@ -121,10 +125,15 @@ class Plan:
             peers = specs.service_peer_entries(self.peer_urls, self.domain, name)
             spec = specs.sidecar(name, self.region, peers, self.listen, status)
             spec["audit"] |= self.audit_choices
-            roles.append(Role(
-                "sidecar", f"sidecar-{name}", f"sidecar-{name}.yaml" if roles else "sidecar.yaml",
-                spec, (accounts.service_password_file(name), accounts.DIGEST_KEY_FILE),
-            ))  # fmt: skip
+            roles.append(
+                Role(
+                    "sidecar",
+                    f"sidecar-{name}",
+                    f"sidecar-{name}.yaml" if roles else "sidecar.yaml",
+                    spec,
+                    (accounts.service_password_file(name), accounts.DIGEST_KEY_FILE),
+                )
+            )
         return roles
 
     def console(self, *, has_logs: bool) -> Role:

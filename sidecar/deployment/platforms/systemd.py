@@ -112,9 +112,13 @@ def platform(plan: Plan) -> Platform:
     stop = f"sudo systemctl stop {' '.join(_unit_name(plan, name) for name in reversed(here))}"
     described = {"systemd/": "one unit for each process, and a script that installs them"}
     return Platform(
-        start, stop, files, described, steps=list(_STEPS),
+        start,
+        stop,
+        files,
+        described,
+        steps=list(_STEPS),
         requirements=[] if plan.peers else redis_requirements("server"),
-    )  # fmt: skip
+    )
 
 
 def _folder(root: str, plan: Plan, name: str) -> str:

@@ -23,10 +23,30 @@ REWRITES = ("method", "rewrite", "uri", "try_files", "handle_path")
 FORWARDERS = ("invoke", "handle", "handle_path", "route", "reverse_proxy")
 # Caddy sorts the directives of a section like this. Those that nobody needs here are left out.
 ORDER = (
-    "map", "vars", "root", "header", "request_body", "redir", "method", "rewrite", "uri",
-    "try_files", "basicauth", "basic_auth", "forward_auth", "request_header", "encode", "templates",
-    "invoke", "handle", "handle_path", "route", "respond", "reverse_proxy", "file_server",
-)  # fmt: skip
+    "map",
+    "vars",
+    "root",
+    "header",
+    "request_body",
+    "redir",
+    "method",
+    "rewrite",
+    "uri",
+    "try_files",
+    "basicauth",
+    "basic_auth",
+    "forward_auth",
+    "request_header",
+    "encode",
+    "templates",
+    "invoke",
+    "handle",
+    "handle_path",
+    "route",
+    "respond",
+    "reverse_proxy",
+    "file_server",
+)
 HARMLESS = Names(
     f"{' '.join(ENDS_REQUEST)} @* bind tls log log_* skip_log tracing metrics map vars root header "
     "headers request_header request_body encode basicauth basic_auth authentication file_server "

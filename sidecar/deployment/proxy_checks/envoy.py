@@ -157,9 +157,10 @@ def _check_question(found: _Filter, review: Review) -> None:
     if timeout.children():
         value = f"{timeout.get('seconds').text or 0}.{timeout.get('nanos').text:0>9}s"
     review.check_timeout(timeout.place, "timeout", value, "only 200 ms", "Set timeout to 0.5s.")
-    lists = [section.get("allowed_headers") for section in (
-        found.settings, http.get("authorization_request"),
-    )]  # fmt: skip
+    lists = [
+        section.get("allowed_headers")
+        for section in (found.settings, http.get("authorization_request"))
+    ]
     if http.is_set and not any(headers.is_set for headers in lists):
         review.warn(
             http.place,

@@ -16,14 +16,17 @@ GRPC_UPSTREAM = "grpc"  # its name in the route tables of servers that speak gRP
 MCP_HEADERS = {"content-type": "application/json", "accept": "application/json, text/event-stream"}
 MCP_INITIALIZE = json.dumps(
     {
-        "jsonrpc": "2.0", "id": 1, "method": "initialize",
+        "jsonrpc": "2.0",
+        "id": 1,
+        "method": "initialize",
         "params": {
-            "protocolVersion": "2025-06-18", "capabilities": {},
+            "protocolVersion": "2025-06-18",
+            "capabilities": {},
             "clientInfo": {"name": "test", "version": "1"},
         },
     },
     separators=(",", ":"),
-)  # fmt: skip
+)
 _ADDRESS = r"""["']?(?P<address>[\w.:\[\]]+)["']?"""
 _FIRST = re.compile(rf"^([^#\n]*\bupstreams:(?:\s|#.*\n|\{{)*[\w.-]+: *){_ADDRESS}", re.MULTILINE)
 _GRPC = re.compile(rf"^( +{GRPC_UPSTREAM}: +){_ADDRESS}", re.MULTILINE)

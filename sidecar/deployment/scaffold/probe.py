@@ -33,9 +33,13 @@ class Response:
 
 
 def send(
-    service: Address, method: str, path: str, headers: Mapping[str, str] | None = None,
-    body: str | None = None, timeout_s: float = TIMEOUT_S,
-) -> Response:  # fmt: skip
+    service: Address,
+    method: str,
+    path: str,
+    headers: Mapping[str, str] | None = None,
+    body: str | None = None,
+    timeout_s: float = TIMEOUT_S,
+) -> Response:
     """Return the response to a request. Redirects are not followed."""
     connection = http.client.HTTPConnection(service.host, service.port, timeout=timeout_s)
     try:

@@ -23,9 +23,12 @@ DENIAL_STATUS = 403
 # With these two, a client could call the service directly until the lease ends.
 NOT_FOR_CLIENT = (b"x-epochgate-not-after", b"x-epochgate-fence")
 FOR_SERVICE = (
-    b"x-epochgate-decision", b"x-epochgate-decision-id", b"x-epochgate-epoch", b"x-epochgate-token",
+    b"x-epochgate-decision",
+    b"x-epochgate-decision-id",
+    b"x-epochgate-epoch",
+    b"x-epochgate-token",
     *NOT_FOR_CLIENT,
-)  # fmt: skip
+)
 
 _EMPTY = dict.fromkeys(FOR_SERVICE, b"")
 _BODY_HEADERS = b"content-type: %b\r\ncache-control: no-store\r\n"

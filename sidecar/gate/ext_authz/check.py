@@ -356,9 +356,14 @@ class Check:
         if isinstance(decision, Permit) and self._decision_id is not None:
             observed = decision.observed
             context.recorder.record_outcome(
-                self._decision_id, RECORDED_OUTCOMES[outcome], reason, now,
-                dur_ns=took_ns, sent=is_sent, status=status,
-            )  # fmt: skip
+                self._decision_id,
+                RECORDED_OUTCOMES[outcome],
+                reason,
+                now,
+                dur_ns=took_ns,
+                sent=is_sent,
+                status=status,
+            )
         context.observer.on_request_end(
             outcome, reason, status, took_ns, took_ns if is_sent else 0, 0, observed=observed
         )

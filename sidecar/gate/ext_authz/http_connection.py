@@ -46,9 +46,15 @@ class HttpConnection(AnsweringConnection):
     """
 
     __slots__ = (
-        "_body", "_check", "_connections", "_context", "_idle_since", "_is_head", "_keep_alive",
+        "_body",
+        "_check",
+        "_connections",
+        "_context",
+        "_idle_since",
+        "_is_head",
+        "_keep_alive",
         "_observer",
-    )  # fmt: skip
+    )
 
     def __init__(self, context: ProxyContext, connections: "Connections[HttpConnection]") -> None:
         super().__init__()
@@ -202,9 +208,12 @@ class HttpConnection(AnsweringConnection):
         if answer.to_remove:
             lines.append(b"x-envoy-auth-headers-to-remove: %b\r\n" % b",".join(answer.to_remove))
         return b"%b%bcontent-length: %d\r\n%b\r\n%b" % (
-            _PERMIT_LINE if answer.permits else _DENIAL_LINE, b"".join(lines), len(answer.body),
-            b"" if self._keep_alive else serializer.CLOSE, b"" if self._is_head else answer.body,
-        )  # fmt: skip
+            _PERMIT_LINE if answer.permits else _DENIAL_LINE,
+            b"".join(lines),
+            len(answer.body),
+            b"" if self._keep_alive else serializer.CLOSE,
+            b"" if self._is_head else answer.body,
+        )
 
 
 def _split_headers(lines: list[bytes]) -> list[Header]:

@@ -31,10 +31,19 @@ from sidecar.gate.integrity.measured_tree import MeasuredTree
 
 MOUNTS = "/proc/self/mounts"
 # linux/magic.h: ext2 to ext4, XFS, Btrfs, F2FS, tmpfs, overlay, SquashFS, EROFS; and ZFS
-LOCAL_FILE_SYSTEMS = frozenset({
-    0xEF53, 0x58465342, 0x9123683E, 0xF2F52010, 0x01021994, 0x794C7630, 0x73717368, 0xE0F5E1E2,
-    0x2FC12FC1,
-})  # fmt: skip
+LOCAL_FILE_SYSTEMS = frozenset(
+    {
+        0xEF53,
+        0x58465342,
+        0x9123683E,
+        0xF2F52010,
+        0x01021994,
+        0x794C7630,
+        0x73717368,
+        0xE0F5E1E2,
+        0x2FC12FC1,
+    }
+)
 # linux/inotify.h: all events up to IN_MOVE_SELF but IN_ACCESS, IN_CLOSE_NOWRITE and IN_OPEN
 _CHANGES = 0xFFF & ~(0x1 | 0x10 | 0x20)
 _STATFS_LONGS = 64  # more than `struct statfs` has; its first field is the type

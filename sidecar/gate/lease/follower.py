@@ -120,10 +120,16 @@ def open_driver(
         return None
     trust_file.on_start(trust_in_force, marks)
     return FollowerDriver(
-        follower, peers, store,
-        clock=clock.now, publish=gate.publish, notify=on_notification, random_bytes=fresh_bytes,
-        channel=redis_keys.push_channel(trust.domain), local_status=local_status,
-    )  # fmt: skip
+        follower,
+        peers,
+        store,
+        clock=clock.now,
+        publish=gate.publish,
+        notify=on_notification,
+        random_bytes=fresh_bytes,
+        channel=redis_keys.push_channel(trust.domain),
+        local_status=local_status,
+    )
 
 
 def open_remote_checkpoints(
@@ -139,21 +145,30 @@ def open_remote_checkpoints(
     """Return the peers and witnesses that remember the checkpoints of the given logs."""
     public = PublicKey(bytes.fromhex(identity.public))
     checkpoints = PeerCheckpoints(
-        logs, public, trust.domain, peers,
+        logs,
+        public,
+        trust.domain,
+        peers,
         keys_on=lambda peer: identity.pod_keys(trust.domain, peer),
-        place_hold=gate.place_hold, log=log, draw=fresh_bytes,
+        place_hold=gate.place_hold,
+        log=log,
+        draw=fresh_bytes,
         period_s=config.audit.checkpoint_period_ms / 1000,
-    )  # fmt: skip
+    )
     session = open_session() if config.audit.witnesses else None
     witnesses = [
         WitnessClient(one.url, session, one.tls_files) for one in config.audit.witnesses if session
     ]
     collector = CosignatureCollector(
-        logs, public, witnesses,
-        witness_policy=lambda: gate.snapshot.witness_policy, place_hold=gate.place_hold, log=log,
+        logs,
+        public,
+        witnesses,
+        witness_policy=lambda: gate.snapshot.witness_policy,
+        place_hold=gate.place_hold,
+        log=log,
         clock=clock.now,
         period_s=min(1.0, config.audit.checkpoint_period_ms / 4000),
-    )  # fmt: skip
+    )
     return RemoteCheckpoints(checkpoints, collector, session)
 
 
@@ -208,10 +223,19 @@ def _follower_config(config: SidecarConfig, identity: Identity) -> FollowerConfi
     terms = LeaseTerms(sync.ttl_ms, sync.skew_ms, sync.drift_ppm, sync.freshness)
     peers = tuple(PeerId(peer.id) for peer in sync.peers)
     return FollowerConfig(
-        config.service, config.region, peers, sync.quorum, terms, sync.poll_ms, sync.step_ms,
-        config.integrity.max_age_ms, identity.instance, identity,
-        parent_key=config.parent_key_file is not None, timeout_ms=sync.timeout_ms,
-    )  # fmt: skip
+        config.service,
+        config.region,
+        peers,
+        sync.quorum,
+        terms,
+        sync.poll_ms,
+        sync.step_ms,
+        config.integrity.max_age_ms,
+        identity.instance,
+        identity,
+        parent_key=config.parent_key_file is not None,
+        timeout_ms=sync.timeout_ms,
+    )
 
 
 def identity(config: SidecarConfig, key: FileSigner) -> Identity:

@@ -43,9 +43,13 @@ async def send_reports(
     """Write a report to all peers in each poll interval, until cancelled."""
     reporter = Reporter(identity, trust.domain, 0, len(peers))
     content = ReportContent(
-        TrustRef(version=trust.version, sha256=trust.sha256), NO_HALTS, CLOSED, _NOT_STARTED,
-        NOT_MEASURED, LocalStatus(),
-    )  # fmt: skip
+        TrustRef(version=trust.version, sha256=trust.sha256),
+        NO_HALTS,
+        CLOSED,
+        _NOT_STARTED,
+        NOT_MEASURED,
+        LocalStatus(),
+    )
     readers = list(peers.values())
     while True:
         with suppress(CeremonyError):  # two documents with one number: keep the known one

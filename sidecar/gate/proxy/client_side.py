@@ -47,9 +47,20 @@ class ClientSide(Owner):
     """
 
     __slots__ = (
-        "_context", "_ending", "_exchange", "_http2_upstreams", "_upstream", "_upstream_full",
-        "body_done", "buffer", "deadline", "destination", "grpc_code", "kept_bytes", "write_full",
-    )  # fmt: skip
+        "_context",
+        "_ending",
+        "_exchange",
+        "_http2_upstreams",
+        "_upstream",
+        "_upstream_full",
+        "body_done",
+        "buffer",
+        "deadline",
+        "destination",
+        "grpc_code",
+        "kept_bytes",
+        "write_full",
+    )
 
     def __init__(self, context: ProxyContext) -> None:
         self._context = context

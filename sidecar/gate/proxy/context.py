@@ -276,9 +276,14 @@ class ProxyContext:
     ) -> bytes:
         """Return a local reply. `keep` says whether the connection stays open."""
         return local_reply.encode_response(
-            describe(why, now), caller, decision_id, now, method, keep_alive=keep,
+            describe(why, now),
+            caller,
+            decision_id,
+            now,
+            method,
+            keep_alive=keep,
             evidence_headers=self.evidence_headers(why, decision_id, now),
-        )  # fmt: skip
+        )
 
     def evidence_headers(self, why: Denial, decision_id: str | None, now: Now) -> bytes:
         """Return the header lines of a denial with its receipt and the token for the next gate."""

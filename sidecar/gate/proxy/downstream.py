@@ -83,7 +83,7 @@ class DownstreamConnection(ClientSide):
         "_transport",
         "_writer",
         "eof",
-    )  # fmt: skip
+    )
 
     def __init__(self, context: ProxyContext, connections: Connections[OpenConnection]) -> None:
         super().__init__(context)

@@ -65,11 +65,26 @@ class Exchange(ExchangeEvents):
     """
 
     __slots__ = (
-        "_client", "_connect_attempts", "_connecting", "_context", "_decided_ns", "_decision",
-        "_decision_id", "_drain_deadline", "_first_byte_ns", "_has_ended",
-        "_overhead_ns", "_request", "_request_body", "_response", "_started_ns", "_total_deadline",
-        "_unsent_body", "_upstream", "has_written",
-    )  # fmt: skip
+        "_client",
+        "_connect_attempts",
+        "_connecting",
+        "_context",
+        "_decided_ns",
+        "_decision",
+        "_decision_id",
+        "_drain_deadline",
+        "_first_byte_ns",
+        "_has_ended",
+        "_overhead_ns",
+        "_request",
+        "_request_body",
+        "_response",
+        "_started_ns",
+        "_total_deadline",
+        "_unsent_body",
+        "_upstream",
+        "has_written",
+    )
 
     def __init__(self, context: ProxyContext, client: ClientSide, request: ParsedRequest) -> None:
         super().__init__()
@@ -148,9 +163,11 @@ class Exchange(ExchangeEvents):
         if self._connect_attempts < CONNECT_ATTEMPTS_MAX:
             self._connect_attempts += 1
             self._connecting = self._client.connect(
-                _address_of(decision), self._request.head, self._on_connected,
+                _address_of(decision),
+                self._request.head,
+                self._on_connected,
                 is_exempt=isinstance(decision, Exempt),
-            )  # fmt: skip
+            )
         else:
             self.on_connect_failure()
 
@@ -477,9 +494,13 @@ class Exchange(ExchangeEvents):
             self.restart_timeout(now)  # the client reads slowly, which `MinDataRate` limits
         else:
             problem = failures.timed_out(
-                self._upstream, self._request.head, self._response.head, self._context.timeouts,
-                is_total=0 < self._total_deadline <= now.boot, rule_ms=self._rule_stream_ms(),
-            )  # fmt: skip
+                self._upstream,
+                self._request.head,
+                self._response.head,
+                self._context.timeouts,
+                is_total=0 < self._total_deadline <= now.boot,
+                rule_ms=self._rule_stream_ms(),
+            )
             self._fail_upstream(Reason.UPSTREAM_TIMEOUT, problem, now)
 
     def recheck(self, now: Now, end: Outcome = "cut") -> bool:
@@ -625,12 +646,22 @@ class Exchange(ExchangeEvents):
             observed, upstream = self._decision.observed, self._upstream
             sent = self.has_written or (upstream is not None and upstream.has_left_bytes)
             context.recorder.record_outcome(
-                self._decision_id, RECORDED_OUTCOMES[outcome], reason, now,
-                dur_ns=took_ns, sent=sent, status=status,
+                self._decision_id,
+                RECORDED_OUTCOMES[outcome],
+                reason,
+                now,
+                dur_ns=took_ns,
+                sent=sent,
+                status=status,
                 traffic=self._traffic(),
-            )  # fmt: skip
+            )
         context.observer.on_request_end(
-            outcome, reason, status, took_ns, self._overhead_ns, self._first_byte_ns,
+            outcome,
+            reason,
+            status,
+            took_ns,
+            self._overhead_ns,
+            self._first_byte_ns,
             observed=observed,
-        )  # fmt: skip
+        )
         self._client.on_exchange_end(now, keep=keep)

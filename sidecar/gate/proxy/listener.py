@@ -73,8 +73,13 @@ class Inbound:
     """
 
     __slots__ = (
-        "_fixed", "_keeps_port", "_transparent", "can_reset", "is_mirror", "permits_any_upstream",
-    )  # fmt: skip
+        "_fixed",
+        "_keeps_port",
+        "_transparent",
+        "can_reset",
+        "is_mirror",
+        "permits_any_upstream",
+    )
 
     def __init__(self, settings: Proxy) -> None:
         self._fixed = settings.upstream

@@ -120,9 +120,22 @@ class WaitingBody:
     """
 
     __slots__ = (
-        "_error", "_file", "_files", "_is_reading", "_memory", "_memory_bytes", "_on_file_io",
-        "_queue", "_read", "_ready", "_writing", "_written", "is_busy", "is_empty", "problem",
-    )  # fmt: skip
+        "_error",
+        "_file",
+        "_files",
+        "_is_reading",
+        "_memory",
+        "_memory_bytes",
+        "_on_file_io",
+        "_queue",
+        "_read",
+        "_ready",
+        "_writing",
+        "_written",
+        "is_busy",
+        "is_empty",
+        "problem",
+    )
 
     def __init__(
         self, memory_bytes: int, files: BodyFiles | None, on_file_io: Callable[[], None]

@@ -117,18 +117,28 @@ class Server:
         self._expiry_timer: asyncio.TimerHandle | None = None
         self._last_snapshot = gate.snapshot
         self._context = make_context(
-            settings, gate, clock, recorder, observer, fence, tokens=tokens,
+            settings,
+            gate,
+            clock,
+            recorder,
+            observer,
+            fence,
+            tokens=tokens,
             records_clients=records_clients,
-        )  # fmt: skip
+        )
         self._pool = self._context.pool
         self._tls = None
         if settings.tls is not None:
             from sidecar.gate.proxy.tls.port import TlsPort  # noqa: PLC0415 (saves memory)
 
             self._tls = TlsPort(
-                settings.tls, settings.timeouts, self._connections, self._make_connection,
-                observer.on_tls_failure, clock,
-            )  # fmt: skip
+                settings.tls,
+                settings.timeouts,
+                self._connections,
+                self._make_connection,
+                observer.on_tls_failure,
+                clock,
+            )
 
     @property
     def connections(self) -> int:

@@ -171,9 +171,15 @@ class ServiceSide(ABC):
     """
 
     __slots__ = (
-        "address", "answered", "full", "has_left_bytes", "is_http2", "lost", "reports_writes",
+        "address",
+        "answered",
+        "full",
+        "has_left_bytes",
+        "is_http2",
+        "lost",
+        "reports_writes",
         "requests",
-    )  # fmt: skip
+    )
 
     def __init__(self, address: Address) -> None:
         self.address = address

@@ -110,18 +110,23 @@ class AuditLog:
         """Return the figures for /v1/state."""
         gauges = self.sequencer.gauges
         return {
-            "records": gauges.records, "size": gauges.size, "durable": gauges.durable,
-            "checkpoint_size": gauges.checkpoint_size, "acked": self.lag.acked,
+            "records": gauges.records,
+            "size": gauges.size,
+            "durable": gauges.durable,
+            "checkpoint_size": gauges.checkpoint_size,
+            "acked": self.lag.acked,
             "backlog": gauges.backlog,
             "pruned": 0 if self.pruner is None else self.pruner.log_start.pruned,
-            "disk_bytes": gauges.disk_bytes, "disk_budget_bytes": gauges.disk_budget_bytes,
-            "low_space_logs": int(gauges.space.is_low), "full_logs": int(gauges.space.is_full),
+            "disk_bytes": gauges.disk_bytes,
+            "disk_budget_bytes": gauges.disk_budget_bytes,
+            "low_space_logs": int(gauges.space.is_low),
+            "full_logs": int(gauges.space.is_full),
             "counted_denials": self.recorder.counted_denials,
             "growth_bytes_per_s": gauges.space.growth_bytes_per_s,
             "budget_left_s": gauges.space.left_s,
             "disk_limited_logs": int(gauges.space.is_disk_limit),
             "prunes_at_budget": int(gauges.space.prunes_at_budget),
-        }  # fmt: skip
+        }
 
     def finish(self) -> None:
         """Write the last record, and let `run` return."""
@@ -233,31 +238,57 @@ def open_audit_log(
     problems = _recover(journal, keys.signer, origin, boot, gate=gate, log=log)
     call_soon = asyncio.get_running_loop().call_soon
     recorder = Recorder(
-        journal, boot, origin, gate.place_hold, call_soon, keys.digest_key,
+        journal,
+        boot,
+        origin,
+        gate.place_hold,
+        call_soon,
+        keys.digest_key,
         records_model=settings.requested_model,
-    )  # fmt: skip
+    )
     key_id = _record_start(recorder, keys, log, start)
     sequencer = Sequencer(
-        journal, keys.signer, origin, settings,
-        clock=clock.now, place_hold=gate.place_hold, lift_hold=gate.lift_hold,
-    )  # fmt: skip
+        journal,
+        keys.signer,
+        origin,
+        settings,
+        clock=clock.now,
+        place_hold=gate.place_hold,
+        lift_hold=gate.lift_hold,
+    )
     lag = CheckpointLag(
-        journal, NoteKey(origin, keys.signer.public),
-        checkpoint=lambda: sequencer.checkpoint, snapshot=lambda: gate.snapshot,
-        place_hold=gate.place_hold, lift_hold=gate.lift_hold, clock=clock.now,
+        journal,
+        NoteKey(origin, keys.signer.public),
+        checkpoint=lambda: sequencer.checkpoint,
+        snapshot=lambda: gate.snapshot,
+        place_hold=gate.place_hold,
+        lift_hold=gate.lift_hold,
+        clock=clock.now,
         has_witnesses=bool(settings.witnesses),
-    )  # fmt: skip
+    )
     pruner = _make_pruner(
-        settings, journal, recorder, sequencer, gate=gate, log=log, writer=(boot, key_id),
+        settings,
+        journal,
+        recorder,
+        sequencer,
+        gate=gate,
+        log=log,
+        writer=(boot, key_id),
         first_needed=_first_needed_record(settings, origin, lag, state_dir),
         early=None if state_dir is None else EarlyPruning(settings, state_dir, origin),
-    )  # fmt: skip
+    )
     if not journal.can_preallocate:
         log.info(logs.AUDIT_UNRESERVED, folder=str(journal.folder))
     monitor = DiskMonitor(
-        settings, journal, recorder, sequencer, pruner, gate=gate, clock=clock.now,
+        settings,
+        journal,
+        recorder,
+        sequencer,
+        pruner,
+        gate=gate,
+        clock=clock.now,
         on_level=lambda level, usage: _log_disk_level(log, settings, level, usage),
-    )  # fmt: skip
+    )
     counters = report_counters.encode_digest_key(key_id, is_own=keys.has_own_digest_key)
     return AuditLog(origin, journal, recorder, sequencer, lag, monitor, pruner, problems, counters)
 
@@ -321,14 +352,18 @@ def _make_pruner(
         return signed if bound is None else min(signed, bound)
 
     pruner: Pruner = Pruner(
-        journal.folder, journal.recovery.start, sequencer.boundaries, settings.retention_ms,
+        journal.folder,
+        journal.recovery.start,
+        sequencer.boundaries,
+        settings.retention_ms,
         signed_size=signed_size,
         signed_time_ms=lambda: _beat_time_ms(gate),
         wall_lead_ms=lambda: _wall_lead_ms(gate),
         write_record=write_record,
         on_result=lambda result: _log_prune(log, journal.folder, result, pruner.cause),
-        boot=boot, early=early,
-    )  # fmt: skip
+        boot=boot,
+        early=early,
+    )
     return pruner
 
 
@@ -370,9 +405,14 @@ def _log_disk_level(log: Log, settings: sections.Audit, level: Level, usage: Dis
     log_line = {Level.ENOUGH: log.info, Level.LOW: log.warning, Level.FULL: log.error}[level]
     advice = {} if level is Level.ENOUGH else {"advice": early_prune.advice(settings, usage)}
     log_line(
-        logs.AUDIT_ROOM, room=level.value, folder=str(settings.dir), taken_bytes=usage.used_bytes,
-        budget_bytes=settings.disk_budget_bytes, free_bytes=usage.free_bytes, **advice,
-    )  # fmt: skip
+        logs.AUDIT_ROOM,
+        room=level.value,
+        folder=str(settings.dir),
+        taken_bytes=usage.used_bytes,
+        budget_bytes=settings.disk_budget_bytes,
+        free_bytes=usage.free_bytes,
+        **advice,
+    )
 
 
 def _log_prune(log: Log, folder: Path, start: LogStart | Exception, cause: str) -> None:
@@ -380,9 +420,13 @@ def _log_prune(log: Log, folder: Path, start: LogStart | Exception, cause: str) 
         log.complain("pruning the audit log", folder, start)
         return
     log.info(
-        logs.AUDIT_PRUNED, folder=str(folder), records=start.pruned, record=start.record,
-        first_segment=start.boundary.segment, cause=cause,
-    )  # fmt: skip
+        logs.AUDIT_PRUNED,
+        folder=str(folder),
+        records=start.pruned,
+        record=start.record,
+        first_segment=start.boundary.segment,
+        cause=cause,
+    )
 
 
 def _open_journal(settings: sections.Audit) -> Journal:

@@ -172,9 +172,13 @@ class Sinks:
         for pump in sink.shippers:
             if pump.unsent > 0:
                 self._log.error(
-                    logs.SINK, sink=sink.name, what="unsent", log=pump.log, records=pump.unsent,
+                    logs.SINK,
+                    sink=sink.name,
+                    what="unsent",
+                    log=pump.log,
+                    records=pump.unsent,
                     why=pump.problem or "the time for the last records has run out",
-                )  # fmt: skip
+                )
 
     async def close(self) -> None:
         """Store the cursors and close the connections. Call it after `run` has ended."""
@@ -231,13 +235,18 @@ def _make_sink(
         raise StartError(f"sink {settings.name}: {folder}: {system_message(error)}") from None
     pumps = [
         LogShipper(
-            each, exporter,
+            each,
+            exporter,
             cursor.cursor_path(config.state_dir / cursor.FOLDER, settings.name, each.log),
-            timeout_ms=settings.timeout_ms, thread=thread, clock=clock.now, draw=fresh_bytes,
-            report=_make_report(settings.name, log), is_required=settings.required,
+            timeout_ms=settings.timeout_ms,
+            thread=thread,
+            clock=clock.now,
+            draw=fresh_bytes,
+            report=_make_report(settings.name, log),
+            is_required=settings.required,
         )
         for each in signed_sizes
-    ]  # fmt: skip
+    ]
     return Sink(settings, exporter, pumps)
 
 

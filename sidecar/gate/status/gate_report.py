@@ -142,14 +142,18 @@ class GateReport:
         recent, recent_ms = self._recent.count(self._count_requests(), self._gate.snapshot, now)
         closest, silent = watch.closest, AuthorityState.SILENT
         figures = GateFigures(
-            silent_after_ms=self._silent_after_ms, recent=recent, recent_ms=recent_ms,
+            silent_after_ms=self._silent_after_ms,
+            recent=recent,
+            recent_ms=recent_ms,
             clock_ahead_ms=None if closest is None else closest.ahead_ms,
             wrong_clocks=tuple(one.name for one in watch.authorities if one.is_clock_wrong),
             is_clock_wrong=problems.is_own_clock_wrong(watch),
             failing_peers=self._observer.failing_peers(),
             silent_authorities=tuple(one.name for one in watch.authorities if one.state is silent),
-            late_sinks=tuple(late_sinks), workers=workers.workers, failing_workers=workers.failing,
-        )  # fmt: skip
+            late_sinks=tuple(late_sinks),
+            workers=workers.workers,
+            failing_workers=workers.failing,
+        )
         return report_counters.encode(figures) | self._requests
 
     def _count_requests(self) -> Traffic:

@@ -165,9 +165,12 @@ class StateChangeWatcher:
         if (event.outcome, results) != self._last_round:
             self._last_round = (event.outcome, results)
             detail: dict[str, Json] = {
-                "round": event.round, "outcome": event.outcome, "peers": results,
-                "ms": event.duration_ms, "faults": [fault.code for fault in event.faults],
-            }  # fmt: skip
+                "round": event.round,
+                "outcome": event.outcome,
+                "peers": results,
+                "ms": event.duration_ms,
+                "faults": [fault.code for fault in event.faults],
+            }
             self._recorder.record_state_change("sync", detail, now)
 
     def _record_lifecycle(self, event: LifecycleTrace, now: Now) -> None:

@@ -152,9 +152,15 @@ class Worker:
             AUTHZ_HTTP: [socket.socket(fileno=number) for number in worker_config.authz_socks],
         }
         self.server = Servers(
-            config, self.gate, self.audit_log.recorder, observer, self.log, fence=fence_signer(key),
-            tokens=parent_keys.make_tokens(parent_key_bytes, config), socks=socks,
-        )  # fmt: skip
+            config,
+            self.gate,
+            self.audit_log.recorder,
+            observer,
+            self.log,
+            fence=fence_signer(key),
+            tokens=parent_keys.make_tokens(parent_key_bytes, config),
+            socks=socks,
+        )
         observers += [
             self.server.gate_changed,
             self.state_changes.check_snapshot,
@@ -173,9 +179,15 @@ class Worker:
 
     def _open_audit_log(self, config: WorkerConfig) -> AuditLog:
         return audit_log.open_audit_log(
-            self.config.audit, audit_log.load_keys(self.config), config.origin, self.gate, self.log,
-            state_dir=self.config.state_dir, trust=config.trust, worker=config.index,
-        )  # fmt: skip
+            self.config.audit,
+            audit_log.load_keys(self.config),
+            config.origin,
+            self.gate,
+            self.log,
+            state_dir=self.config.state_dir,
+            trust=config.trust,
+            worker=config.index,
+        )
 
     async def watch(self, shutdown: Shutdown) -> None:
         """Check the snapshot and report: periodically, but while idle mainly with each snapshot.

@@ -97,9 +97,12 @@ class WorkerSupervisor:
                 return
             pause_s = PAUSE_MIN_S if lived_ms >= STABLE_MS else pause_s
             self._log.error(
-                logs.WORKER_ENDED, worker=self.index, status=status, lived_ms=lived_ms,
+                logs.WORKER_ENDED,
+                worker=self.index,
+                status=status,
+                lived_ms=lived_ms,
                 again_ms=int(pause_s * 1000),
-            )  # fmt: skip
+            )
             self.restarts += 1
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause_s):
@@ -123,9 +126,13 @@ class WorkerSupervisor:
             self._channel = ours
             asyncio.get_running_loop().add_reader(ours.fileno(), self._on_message, ours)
             self._process = await asyncio.create_subprocess_exec(
-                *_interpreter(), _CODE, _ROOT, str(theirs.fileno()),
-                stdin=subprocess.DEVNULL, pass_fds=descriptors,
-            )  # fmt: skip
+                *_interpreter(),
+                _CODE,
+                _ROOT,
+                str(theirs.fileno()),
+                stdin=subprocess.DEVNULL,
+                pass_fds=descriptors,
+            )
             theirs.close()
             self._log.info(logs.WORKER_STARTED, worker=self.index, pid=self._process.pid)
             if self._ending.is_set():

@@ -16,9 +16,12 @@ from sidecar.kubernetes.injector import injection, names, pod_shape
 
 _NAMESPACE_POLICY = "epochgate-namespaces"
 POLICIES = (
-    installation.POD_POLICY, "epochgate-changes", "epochgate-scheduling", "epochgate-port-forward",
+    installation.POD_POLICY,
+    "epochgate-changes",
+    "epochgate-scheduling",
+    "epochgate-port-forward",
     _NAMESPACE_POLICY,
-)  # fmt: skip
+)
 _POLICY, _BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
 _RESTORE = "Delete each changed object, and install the Helm chart again."
 _CREDENTIAL_FILE = re.compile(r"/etc/epochgate/credentials/([\w.-]+)")
@@ -105,17 +108,23 @@ def namespaces(inventory: Inventory) -> Iterator[Finding]:
             continue
         problems = []
         if not namespace.is_gated:
-            problems.append(Finding(
-                "failed", f"namespace {name} has {names.GATE_LABEL}={value}, which gates nothing",
-                f"Give the label the value {names.GATE_REQUIRED}, or remove it.",
-            ))  # fmt: skip
+            problems.append(
+                Finding(
+                    "failed",
+                    f"namespace {name} has {names.GATE_LABEL}={value}, which gates nothing",
+                    f"Give the label the value {names.GATE_REQUIRED}, or remove it.",
+                )
+            )
         elif inventory.has_cluster and "secrets" not in inventory.unread_resources:
             problems += _missing_credentials(contents, namespace, needed)
         if namespace.is_gated and namespace.labels.get(DEBUG_LABEL) == "true":
-            problems.append(Finding(
-                "warning", f"in namespace {name}, port-forward and debug containers pass ungated",
-                f"When you are done, run `kubectl label namespace {name} {DEBUG_LABEL}-`.",
-            ))  # fmt: skip
+            problems.append(
+                Finding(
+                    "warning",
+                    f"in namespace {name}, port-forward and debug containers pass ungated",
+                    f"When you are done, run `kubectl label namespace {name} {DEBUG_LABEL}-`.",
+                )
+            )
         yield from problems
         if not problems:
             sound.append(name)

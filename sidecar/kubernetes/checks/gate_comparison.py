@@ -88,13 +88,17 @@ def _variables(
 def _mounts(container: Container, installation: Installation) -> set[tuple[object, ...]]:
     folders = tuple(f"{path}/" for path in installation.values["mountPaths"])
     return {
-        (mount["name"], mount["mountPath"], mount.get("readOnly", False),
-         bool(mount.get("subPath") or mount.get("subPathExpr")))
+        (
+            mount["name"],
+            mount["mountPath"],
+            mount.get("readOnly", False),
+            bool(mount.get("subPath") or mount.get("subPathExpr")),
+        )
         for mount in container.get("volumeMounts", ())
         if mount["name"] in installation.gate_volumes
         or not re.search(admission_rules()["plainPath"], mount["mountPath"])
         or not f"{mount['mountPath']}/".startswith(folders)
-    }  # fmt: skip
+    }
 
 
 def _source(volume: dict[str, Any]) -> tuple[object, ...]:

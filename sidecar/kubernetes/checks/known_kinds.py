@@ -5,30 +5,47 @@ from sidecar.deployment.inventory import Document, text_at
 # These start nothing and route nothing. None stands for all kinds of an API group.
 _INERT: dict[str, tuple[str, ...] | None] = {
     "": (
-        "Namespace", "ConfigMap", "Secret", "ServiceAccount", "PersistentVolume",
-        "PersistentVolumeClaim", "ResourceQuota", "LimitRange",
+        "Namespace",
+        "ConfigMap",
+        "Secret",
+        "ServiceAccount",
+        "PersistentVolume",
+        "PersistentVolumeClaim",
+        "ResourceQuota",
+        "LimitRange",
     ),
     "admissionregistration.k8s.io": (
-        "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding",
+        "ValidatingAdmissionPolicy",
+        "ValidatingAdmissionPolicyBinding",
         "ValidatingWebhookConfiguration",
     ),
-    "apiextensions.k8s.io": None, "autoscaling": None, "policy": None,
-    "rbac.authorization.k8s.io": None, "scheduling.k8s.io": None, "storage.k8s.io": None,
+    "apiextensions.k8s.io": None,
+    "autoscaling": None,
+    "policy": None,
+    "rbac.authorization.k8s.io": None,
+    "scheduling.k8s.io": None,
+    "storage.k8s.io": None,
     "networking.k8s.io": ("NetworkPolicy", "IngressClass"),
     "monitoring.coreos.com": ("ServiceMonitor", "PodMonitor", "PrometheusRule"),
     # The pods of an issuer answer only its challenges, and `certificates.py` judges these.
-    "cert-manager.io": ("Certificate", "Issuer", "ClusterIssuer"), "bitnami.com": ("SealedSecret",),
+    "cert-manager.io": ("Certificate", "Issuer", "ClusterIssuer"),
+    "bitnami.com": ("SealedSecret",),
     "external-secrets.io": ("ExternalSecret", "SecretStore", "ClusterSecretStore"),
     # Only an InferenceService that uses a runtime starts pods.
     "serving.kserve.io": ("ServingRuntime", "ClusterServingRuntime"),
     "epochgate.io": None,
-}  # fmt: skip
+}
 # The check `proxies` judges these.
 _OF_PROXIES: dict[str, tuple[str, ...] | None] = {
-    "networking.k8s.io": ("Ingress",), "gateway.networking.k8s.io": None,
-    "gateway.envoyproxy.io": None, "networking.istio.io": None, "security.istio.io": None,
-    "install.istio.io": None, "traefik.io": None, "traefik.containo.us": None,
-}  # fmt: skip
+    "networking.k8s.io": ("Ingress",),
+    "gateway.networking.k8s.io": None,
+    "gateway.envoyproxy.io": None,
+    "networking.istio.io": None,
+    "security.istio.io": None,
+    "install.istio.io": None,
+    "traefik.io": None,
+    "traefik.containo.us": None,
+}
 _INJECTORS = {
     "MutatingWebhookConfiguration": "epochgate-injector",
     "MutatingAdmissionPolicy": "epochgate-injection",

@@ -35,20 +35,27 @@ class _Server:
 _HOST = "--host 127.0.0.1"
 _SERVERS = (
     _Server(
-        "tritonserver", ("http-address", "grpc-address"), "",
-        "--http-address=127.0.0.1 --grpc-address=127.0.0.1", (8000, 8001),
+        "tritonserver",
+        ("http-address", "grpc-address"),
+        "",
+        "--http-address=127.0.0.1 --grpc-address=127.0.0.1",
+        (8000, 8001),
     ),
     # They bind all addresses if the value is a name.
     _Server(
-        "text-(generation|embeddings)-(inference|launcher|router)", ("hostname",), "HOSTNAME",
-        "--hostname 127.0.0.1", (80, 3000), _LITERAL,
+        "text-(generation|embeddings)-(inference|launcher|router)",
+        ("hostname",),
+        "HOSTNAME",
+        "--hostname 127.0.0.1",
+        (80, 3000),
+        _LITERAL,
     ),
     _Server("ollama", ("",), "OLLAMA_HOST", "OLLAMA_HOST=127.0.0.1", (11434,)),
     _Server("sglang", ("host",), "", _HOST, (30000,)),
     _Server("vllm|trtllm-serve", ("host",), "", _HOST, (8000,)),
     _Server(r"llama[.-]?cpp|llama-server", ("host",), "LLAMA_ARG_HOST", _HOST, (8080,)),
     _Server("mlserver", ("",), "MLSERVER_HOST", "MLSERVER_HOST=127.0.0.1", (8080, 8081)),
-)  # fmt: skip
+)
 _OTHER = _Server(
     "",
     ("(?:host|hostname|bind|listen|server-name|(?:http[-_]|grpc[-_])?address)",),

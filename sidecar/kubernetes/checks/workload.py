@@ -25,8 +25,12 @@ _SERVER = re.compile(
 _ACCELERATOR = re.compile(r"/(gpu|tpu|neuron|gaudi|mig-)")
 # The operators of these kinds start inference servers, although the objects name no container.
 _SERVING_KINDS = (
-    "InferenceService", "LLMInferenceService", "NIMService", "SeldonDeployment", "RayService",
-)  # fmt: skip
+    "InferenceService",
+    "LLMInferenceService",
+    "NIMService",
+    "SeldonDeployment",
+    "RayService",
+)
 # Controllers add these labels to pods. Their values are numbers, or begin with the owner's name.
 _ADDED_LABEL = re.compile(
     r"(statefulset|apps|batch)\.kubernetes\.io/.*|job-name|leaderworkerset\.sigs\.k8s\.io/.*"

@@ -44,8 +44,10 @@ _TLS = re.compile(r"(^|[-/])(https|tls|grpcs|wss)($|-)", re.IGNORECASE)
 _ISTIO_CONTAINERS = ("istio-proxy", "istio-init", "istio-validation")
 # The pods and templates that have one value of such a label are parts of one workload.
 _GROUP_LABELS = (
-    "leaderworkerset.sigs.k8s.io/name", "serving.knative.dev/configuration", "ray.io/cluster",
-)  # fmt: skip
+    "leaderworkerset.sigs.k8s.io/name",
+    "serving.knative.dev/configuration",
+    "ray.io/cluster",
+)
 _RESTART = "Replace the pod, for example with `kubectl rollout restart`."
 _VALIDATE = "Correct it; `kubectl apply --dry-run=server` gives the details."
 

@@ -13,9 +13,19 @@ MODES: tuple[Mode, ...] = ("redirect", "port")
 Object = dict[str, Any]
 
 PLACEHOLDERS = (
-    "service", "mode", "inbound", "transparent", "exclude", "ports", "probes", "drainDelay",
-    "drainTimeout", "tokenKey", "tls", "tlsSecret",
-)  # fmt: skip
+    "service",
+    "mode",
+    "inbound",
+    "transparent",
+    "exclude",
+    "ports",
+    "probes",
+    "drainDelay",
+    "drainTimeout",
+    "tokenKey",
+    "tls",
+    "tlsSecret",
+)
 _PLACEHOLDER = re.compile(r"\{([a-zA-Z]+)\}")
 
 

@@ -77,27 +77,49 @@ def make_rules(config: SidecarConfig) -> tuple[Line, ...]:
     lines = make_port_set("service", subtract_ranges(intercept.ports, intercept.exclude))
     inbound = config.proxy.inbound
     if config.proxy.transparent and isinstance(inbound, Address):
-        lines += make_chain("arriving", [
-            ("redirect",
-             'iifname != "lo" fib daddr type local tcp dport @service '
-             f"redirect to :{inbound.port}",
-             "nothing: connections from outside would be refused, not redirected"),
-        ])  # fmt: skip
-    lines += make_chain("entering", [
-        ("outside", 'iifname != "lo" tcp dport @service counter reject with tcp reset',
-         "connections from outside that were open before, or are not redirected"),
-        ("outside-udp", 'iifname != "lo" udp dport @service counter drop',
-         "datagrams from outside (QUIC)"),
-    ])  # fmt: skip
+        lines += make_chain(
+            "arriving",
+            [
+                (
+                    "redirect",
+                    'iifname != "lo" fib daddr type local tcp dport @service '
+                    f"redirect to :{inbound.port}",
+                    "nothing: connections from outside would be refused, not redirected",
+                )
+            ],
+        )
+    lines += make_chain(
+        "entering",
+        [
+            (
+                "outside",
+                'iifname != "lo" tcp dport @service counter reject with tcp reset',
+                "connections from outside that were open before, or are not redirected",
+            ),
+            (
+                "outside-udp",
+                'iifname != "lo" udp dport @service counter drop',
+                "datagrams from outside (QUIC)",
+            ),
+        ],
+    )
     if intercept.loopback == "strict":
         user = f"meta skuid != {intercept.uid}"
-        lines += make_chain("leaving", [
-            ("loopback",
-             f'oifname "lo" tcp dport @service {user} counter reject with tcp reset',
-             "connections of other users of this machine"),
-            ("loopback-udp", f'oifname "lo" udp dport @service {user} counter drop',
-             "datagrams of other users of this machine"),
-        ])  # fmt: skip
+        lines += make_chain(
+            "leaving",
+            [
+                (
+                    "loopback",
+                    f'oifname "lo" tcp dport @service {user} counter reject with tcp reset',
+                    "connections of other users of this machine",
+                ),
+                (
+                    "loopback-udp",
+                    f'oifname "lo" udp dport @service {user} counter drop',
+                    "datagrams of other users of this machine",
+                ),
+            ],
+        )
     return tuple(lines)
 
 

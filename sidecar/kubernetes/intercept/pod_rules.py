@@ -59,52 +59,89 @@ def _redirections(inbound_port: int) -> list[Line]:
     # Unlike `redirect`, this keeps the address. Replies from 127.0.0.1 could not reach a proxy that
     # connects with the address of its client.
     to_gate = f"tcp dport @service dnat to :{inbound_port}"
-    lines = make_chain("direct", [
-        (name, f"{_OUTSIDE} tcp dport {port} dnat to :{port}",
-         "nothing: a service mesh might refuse the kubelet")
-        for name, port in (("status", STATUS_PORT), ("agent", AGENT_PORT))
-    ], "type nat hook prerouting priority dstnat - 10; policy accept;")  # fmt: skip
-    lines += make_chain("arriving", [
-        ("redirect", f"{_OUTSIDE} fib daddr type local {to_gate}",
-         "nothing: connections from outside would be refused, not redirected"),
-    ], "type nat hook prerouting priority dstnat + 10; policy accept;")  # fmt: skip
-    lines += make_chain("proxied", [
-        (name, f'oifname "lo" {sender} {to_gate}', "connections through a service mesh")
-        for name, sender in (
-            ("mesh-user", f"meta skuid {_listed(MESH_USERS)}"),
-            ("istio-ambient", f"{_MARK} {_AMBIENT_MARK}"),
-        )
-    ], "type nat hook output priority -50; policy accept;")  # fmt: skip
+    lines = make_chain(
+        "direct",
+        [
+            (
+                name,
+                f"{_OUTSIDE} tcp dport {port} dnat to :{port}",
+                "nothing: a service mesh might refuse the kubelet",
+            )
+            for name, port in (("status", STATUS_PORT), ("agent", AGENT_PORT))
+        ],
+        "type nat hook prerouting priority dstnat - 10; policy accept;",
+    )
+    lines += make_chain(
+        "arriving",
+        [
+            (
+                "redirect",
+                f"{_OUTSIDE} fib daddr type local {to_gate}",
+                "nothing: connections from outside would be refused, not redirected",
+            )
+        ],
+        "type nat hook prerouting priority dstnat + 10; policy accept;",
+    )
+    lines += make_chain(
+        "proxied",
+        [
+            (name, f'oifname "lo" {sender} {to_gate}', "connections through a service mesh")
+            for name, sender in (
+                ("mesh-user", f"meta skuid {_listed(MESH_USERS)}"),
+                ("istio-ambient", f"{_MARK} {_AMBIENT_MARK}"),
+            )
+        ],
+        "type nat hook output priority -50; policy accept;",
+    )
     return lines
 
 
 def _filters(own: list[int], uid: int, *, has_exclusions: bool) -> list[Line]:
     refused = "nothing: more would be refused"
     excluded = ("excluded", "meta l4proto { tcp, udp, sctp } th dport @excluded accept", refused)
-    lines = make_chain("entering", [
-        ("inside", 'iifname "lo" accept', refused),
-        ("replies", "ct direction reply accept", refused),
-        ("icmp", "meta l4proto { icmp, ipv6-icmp } accept", refused),
-        *([excluded] if has_exclusions else []),
-        ("not-gated", "tcp dport != @service accept", refused),
-        # A reset for a late packet would end the valid connection to which the packet belongs.
-        ("invalid", "ct state invalid counter drop", "nothing: such packets would be refused"),
-        ("outside", "meta l4proto tcp counter reject with tcp reset",
-         "nothing: connections that are not redirected would time out"),
-        ("outside-other", "meta l4proto != tcp counter drop",
-         "everything but TCP from outside, such as QUIC"),
-    ])  # fmt: skip
+    lines = make_chain(
+        "entering",
+        [
+            ("inside", 'iifname "lo" accept', refused),
+            ("replies", "ct direction reply accept", refused),
+            ("icmp", "meta l4proto { icmp, ipv6-icmp } accept", refused),
+            *([excluded] if has_exclusions else []),
+            ("not-gated", "tcp dport != @service accept", refused),
+            # A reset for a late packet would end the valid connection to which the packet belongs.
+            ("invalid", "ct state invalid counter drop", "nothing: such packets would be refused"),
+            (
+                "outside",
+                "meta l4proto tcp counter reject with tcp reset",
+                "nothing: connections that are not redirected would time out",
+            ),
+            (
+                "outside-other",
+                "meta l4proto != tcp counter drop",
+                "everything but TCP from outside, such as QUIC",
+            ),
+        ],
+    )
     mesh = f"tcp sport {_listed(MESH_PORTS)} {_SYN_ACK}"
-    lines += make_chain("answering", [
-        ("gate-ports", f"tcp sport {_listed(own)} {_SYN_ACK} meta skuid != {uid} counter drop",
-         "connections to a service that takes the port of the gate"),
-        ("mesh-user", f"{mesh} meta skuid {_listed(MESH_USERS)} accept", refused),
-        ("istio-ambient", f"{mesh} {_MARK} {_AMBIENT_MARK} accept", refused),
-        ("istio-ambient-reply", f"{mesh} {_MARK} {_AMBIENT_REPLY_MARK} accept", refused),
-        ("linkerd-validator", f"{_LINKERD_VALIDATOR} accept", refused),
-        ("mesh-ports", f"{mesh} counter drop",
-         "connections to a service that listens on a port of a service mesh"),
-    ], "type filter hook output priority filter; policy accept;")  # fmt: skip
+    lines += make_chain(
+        "answering",
+        [
+            (
+                "gate-ports",
+                f"tcp sport {_listed(own)} {_SYN_ACK} meta skuid != {uid} counter drop",
+                "connections to a service that takes the port of the gate",
+            ),
+            ("mesh-user", f"{mesh} meta skuid {_listed(MESH_USERS)} accept", refused),
+            ("istio-ambient", f"{mesh} {_MARK} {_AMBIENT_MARK} accept", refused),
+            ("istio-ambient-reply", f"{mesh} {_MARK} {_AMBIENT_REPLY_MARK} accept", refused),
+            ("linkerd-validator", f"{_LINKERD_VALIDATOR} accept", refused),
+            (
+                "mesh-ports",
+                f"{mesh} counter drop",
+                "connections to a service that listens on a port of a service mesh",
+            ),
+        ],
+        "type filter hook output priority filter; policy accept;",
+    )
     return lines
 
 

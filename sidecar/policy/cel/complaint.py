@@ -15,12 +15,37 @@ _FIRST = re.compile(r"ERROR: <input>:(\d+):(\d+): (.*?)(?:\n \| |\Z)", re.DOTALL
 
 # Functions for "did you mean"; operators are not listed.
 FUNCTIONS = (
-    "all", "bool", "contains", "duration", "endsWith", "exists", "exists_one", "filter",
-    "getDate", "getDayOfMonth", "getDayOfWeek", "getDayOfYear", "getFullYear", "getHours",
-    "getMilliseconds", "getMinutes", "getMonth", "getSeconds", "has", "indexOf", "int",
-    "lowerAscii", "map", "size", "split", "startsWith", "string", "substring", "timestamp",
+    "all",
+    "bool",
+    "contains",
+    "duration",
+    "endsWith",
+    "exists",
+    "exists_one",
+    "filter",
+    "getDate",
+    "getDayOfMonth",
+    "getDayOfWeek",
+    "getDayOfYear",
+    "getFullYear",
+    "getHours",
+    "getMilliseconds",
+    "getMinutes",
+    "getMonth",
+    "getSeconds",
+    "has",
+    "indexOf",
+    "int",
+    "lowerAscii",
+    "map",
+    "size",
+    "split",
+    "startsWith",
+    "string",
+    "substring",
+    "timestamp",
     "upperAscii",
-)  # fmt: skip
+)
 _PLAIN = {"google.protobuf.Timestamp": "timestamp", "google.protobuf.Duration": "duration"}
 
 

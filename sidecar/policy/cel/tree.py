@@ -137,9 +137,7 @@ def _node(message: Message) -> Node:
     return _READERS[kinds[0]](message.integer(2), message.message(kinds[0]))
 
 
-_CONSTANTS = {
-    1: "null", 2: "bool", 3: "int", 4: "uint", 5: "double", 6: "string", 7: "bytes",
-}  # fmt: skip
+_CONSTANTS = {1: "null", 2: "bool", 3: "int", 4: "uint", 5: "double", 6: "string", 7: "bytes"}
 
 
 def _constant(key: int, message: Message) -> Node:
@@ -195,11 +193,16 @@ def _fold(key: int, message: Message) -> Node:
     parts = [_node(message.message(number)) for number in (2, 4, 5, 6, 7)]
     over, start, condition, step, result = parts
     return Fold(
-        key, message.text(1), over, message.text(3), start, condition, step, result,
+        key,
+        message.text(1),
+        over,
+        message.text(3),
+        start,
+        condition,
+        step,
+        result,
         plain=not message.text(8),
-    )  # fmt: skip
+    )
 
 
-_READERS = {
-    3: _constant, 4: _ident, 5: _select, 6: _call, 8: _map, 7: _list, 9: _fold,
-}  # fmt: skip
+_READERS = {3: _constant, 4: _ident, 5: _select, 6: _call, 8: _map, 7: _list, 9: _fold}

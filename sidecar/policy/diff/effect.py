@@ -188,9 +188,12 @@ def _conditions(old: RuleBody, new: RuleBody) -> Effect:
 
 
 MATCHING = {
-    "methods": _methods, "paths": _paths, "headers": _headers, "callers": _callers,
+    "methods": _methods,
+    "paths": _paths,
+    "headers": _headers,
+    "callers": _callers,
     "conditions": _conditions,
-}  # fmt: skip
+}
 
 
 def _can_deny(rule: RuleBody) -> bool:

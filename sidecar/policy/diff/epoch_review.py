@@ -169,9 +169,15 @@ def review_epoch(
     if any(one.change.effect is LOOSENS for one in findings):
         looser = Looser.YES
     return Review(
-        new, _digest(new), old is not None, tuple(findings), looser, tuple(doubts),
-        _services(new, old, findings, lookup), enforcement.of_epoch(new, lookup),
-    )  # fmt: skip
+        new,
+        _digest(new),
+        old is not None,
+        tuple(findings),
+        looser,
+        tuple(doubts),
+        _services(new, old, findings, lookup),
+        enforcement.of_epoch(new, lookup),
+    )
 
 
 def still_loosened(
@@ -227,14 +233,18 @@ def _digest(predicate: Predicate) -> str:
 def _without_content(new: Predicate) -> Predicate:
     """Return an epoch without rules or requirements, against which all content is a difference."""
     return msgspec.structs.replace(
-        new, policy=epoch_plan.policy_ref(DENY_ALL_PLAN.policy),
-        routes=epoch_plan.routes_ref(DENY_ALL_PLAN.routes), profile=epoch.BASELINE,
+        new,
+        policy=epoch_plan.policy_ref(DENY_ALL_PLAN.policy),
+        routes=epoch_plan.routes_ref(DENY_ALL_PLAN.routes),
+        profile=epoch.BASELINE,
         scope=epoch.Scope(services=(), regions=(), tenants=(), instances=()),
-        activation=epoch.Activation(mode="lease", supersedes=True), runtime=epoch.NO_DEMANDS,
-        enforcement="enforce", telemetry=epoch.Telemetry(max_unacked_ms=0, max_diverged=None),
+        activation=epoch.Activation(mode="lease", supersedes=True),
+        runtime=epoch.NO_DEMANDS,
+        enforcement="enforce",
+        telemetry=epoch.Telemetry(max_unacked_ms=0, max_diverged=None),
         audit=epoch.Audit(max_checkpoint_age_ms=0, max_unacked_ms=0, overflow="contain"),
         services=UNSET,
-    )  # fmt: skip
+    )
 
 
 def _as_content(finding: Finding) -> Finding:

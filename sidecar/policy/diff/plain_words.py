@@ -9,9 +9,14 @@ VALUE_MAX = 120  # characters of a value, or of a list of services
 
 _OBSERVES = "only observes the policy, so requests that it denies are let through"
 _LISTS = {
-    "budgets: models": "model", "budgets: tools": "tool", "budgets: tenants": "tenant",
-    "budgets: regions": "region", "paths": "path", "methods": "method", "callers": "caller",
-}  # fmt: skip
+    "budgets: models": "model",
+    "budgets: tools": "tool",
+    "budgets: tenants": "tenant",
+    "budgets: regions": "region",
+    "paths": "path",
+    "methods": "method",
+    "callers": "caller",
+}
 _DIGESTS = {"code": "code", "image": "container image", "configuration": "configuration"}
 _TEXTS: Mapping[str, str] = {
     "mode": _OBSERVES,

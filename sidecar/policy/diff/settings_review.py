@@ -156,7 +156,8 @@ def _freshness(old: str | None, new: str | None) -> bool | None:
 _LONGER = _more(units.duration)
 _RULES: Mapping[str, tuple[_IsWeaker, str]] = {
     "audit.retention": (
-        _lower_limit(units.duration), "deletes records after {new} instead of {old}",
+        _lower_limit(units.duration),
+        "deletes records after {new} instead of {old}",
     ),
     "audit.diskBudget": (_lower_limit(units.size), "limits its log to {new} instead of {old}"),
     "audit.whenFull": (_becomes("prune"), "deletes records of any age when its log is full"),
@@ -181,19 +182,21 @@ _RULES: Mapping[str, tuple[_IsWeaker, str]] = {
     "upstreamTls.serverName": (_dropped, "connects to the service without TLS"),
     "fence.keyFile": (_unset, "does not sign the requests that it forwards"),
     "intercept.loopback": (
-        lambda old, _: old == "strict", "lets other programs of its machine reach the service",
+        lambda old, _: old == "strict",
+        "lets other programs of its machine reach the service",
     ),
-}  # fmt: skip
+}
 _SINK_RULES: Mapping[str, tuple[_IsWeaker, str]] = {
     "required": (
-        lambda old, _: old == "true", "keeps serving when the sink {entry} gets no records",
+        lambda old, _: old == "true",
+        "keeps serving when the sink {entry} gets no records",
     ),
     "maxLag": (
         lambda old, new: bool(_LONGER(old, new)),
         "lets records wait {new} for the sink {entry} instead of {old}",
     ),
     "maxLen": (_lower_limit(units.count), "keeps only {new} records in the sink {entry}"),
-}  # fmt: skip
+}
 _REMOVED = {
     _SINKS: "does not copy its records to the sink {}",
     _WITNESSES: "does not have its log signed by the witness {}",

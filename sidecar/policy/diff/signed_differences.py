@@ -37,11 +37,21 @@ LEAD_MAX_MS = 3_600_000  # an epoch is valid a little before it is issued, for s
 _STATED = {"seq", "prev_sha256", "issued_at", "not_before", "not_after", "removes", "reason"}
 _OF_FILES = {"policy.sha256", "policy.size", "routes.sha256", "routes.size", "profile", "services"}
 _OF_PLANS = {
-    "activation.mode", "scope.services", "scope.regions", "scope.tenants", "scope.instances",
-    "runtime.image_digests", "runtime.code_sha256", "runtime.config_sha256",
-    "runtime.model_digests", "enforcement", "telemetry.max_unacked_ms", "telemetry.max_diverged",
-    "audit.max_checkpoint_age_ms", "audit.max_unacked_ms",
-}  # fmt: skip
+    "activation.mode",
+    "scope.services",
+    "scope.regions",
+    "scope.tenants",
+    "scope.instances",
+    "runtime.image_digests",
+    "runtime.code_sha256",
+    "runtime.config_sha256",
+    "runtime.model_digests",
+    "enforcement",
+    "telemetry.max_unacked_ms",
+    "telemetry.max_diverged",
+    "audit.max_checkpoint_age_ms",
+    "audit.max_unacked_ms",
+}
 _COVERED = {*_STATED, *_OF_FILES, *_OF_PLANS, "trust"}
 _TITLES = {"policy": "policy", "routes": "route table", "profile": "profile"}
 

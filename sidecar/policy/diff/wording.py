@@ -74,8 +74,12 @@ def _of_models(part: object) -> str:
 def _words(rule: RuleBody) -> tuple[str, ...]:
     headers, clauses = to_text(rule.headers), to_text(rule.conditions)
     return (
-        rule.action, to_text(rule.methods), to_text(rule.paths), headers and f"with {headers}",
+        rule.action,
+        to_text(rule.methods),
+        to_text(rule.paths),
+        headers and f"with {headers}",
         f"from {to_text(rule.callers)}" if rule.callers else "",
-        clauses and f"when {clauses}", f"runs {rule.runs}" if rule.runs else "",
+        clauses and f"when {clauses}",
+        f"runs {rule.runs}" if rule.runs else "",
         f"stream timeout {rule.stream_timeout_ms} ms" if rule.stream_timeout_ms else "",
-    )  # fmt: skip
+    )

@@ -28,10 +28,20 @@ _LOCAL = "127.0.0.1:1"  # replaces an invalid address, so that reading can conti
 # gRPC methods of the usual inference servers that run a model, without and with their service.
 _INFERENCE_METHODS = frozenset(
     {
-        "ChatComplete", "Classify", "Complete", "Embed", "Generate", "GenerateStream", "ModelInfer",
-        "ModelStreamInfer", "MultiInference", "Predict", "Regress", "TextGenerate",
+        "ChatComplete",
+        "Classify",
+        "Complete",
+        "Embed",
+        "Generate",
+        "GenerateStream",
+        "ModelInfer",
+        "ModelStreamInfer",
+        "MultiInference",
+        "Predict",
+        "Regress",
+        "TextGenerate",
     }
-)  # fmt: skip
+)
 _GENERATING_HEALTH_CHECK = "/sglang.grpc.scheduler.SglangScheduler/HealthCheck"
 _ONE_UPSTREAM = routes.RouteTableBody(
     type=routes.TYPE,

@@ -36,9 +36,12 @@ def schema(kind: str) -> Schema:
                 "metadata": mapping({"name": name("Name of the object, for people.")}, "name"),
                 "spec": KINDS[kind],
             },
-            "apiVersion", "kind", "metadata", "spec",
+            "apiVersion",
+            "kind",
+            "metadata",
+            "spec",
         ),
-    }  # fmt: skip
+    }
 
 
 def file_name(kind: str) -> str:

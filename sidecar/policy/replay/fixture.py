@@ -182,8 +182,13 @@ class Fixture:
 
     def _epoch(self, policy: Policy, table: RouteTable) -> epoch.Predicate:
         return epoch.Predicate(
-            domain=self.domain, seq=self.epoch_seq, prev_sha256=None, trust=_TRUST,
-            issued_at=self.wall - self.epoch_age_ms, not_before=0, not_after=self.wall + 1,
+            domain=self.domain,
+            seq=self.epoch_seq,
+            prev_sha256=None,
+            trust=_TRUST,
+            issued_at=self.wall - self.epoch_age_ms,
+            not_before=0,
+            not_after=self.wall + 1,
             activation=epoch.Activation(mode="immediate", supersedes=True),
             profile=epoch.BASELINE,
             scope=epoch.Scope(services=(), regions=(), tenants=(), instances=()),
@@ -191,33 +196,55 @@ class Fixture:
                 sha256=policy.sha256, size=max(1, len(policy.raw)), media_type=MEDIA_TYPE
             ),
             routes=epoch.RoutesRef(sha256=table.sha256, size=max(1, len(table.raw))),
-            removes=(), runtime=epoch.NO_DEMANDS, enforcement="enforce",
+            removes=(),
+            runtime=epoch.NO_DEMANDS,
+            enforcement="enforce",
             telemetry=epoch.Telemetry(max_unacked_ms=0, max_diverged=None),
             audit=epoch.Audit(max_checkpoint_age_ms=0, max_unacked_ms=0, overflow="contain"),
-            halts_sha256=_ZERO, gov_log=_LOG, reason="",
-        )  # fmt: skip
+            halts_sha256=_ZERO,
+            gov_log=_LOG,
+            reason="",
+        )
 
 
 def _orders(fixture: Fixture) -> halt.OrderSet:
     bodies = (
         halt.OrderBody(
-            type=halt.TYPE, domain=fixture.domain, halt_id=f"{seq:016x}", seq=seq, action="halt",
-            scope=scope, challenge=None, clears=None, reason_code="", reason="",
-            issued_at=fixture.wall, requested_by="",
+            type=halt.TYPE,
+            domain=fixture.domain,
+            halt_id=f"{seq:016x}",
+            seq=seq,
+            action="halt",
+            scope=scope,
+            challenge=None,
+            clears=None,
+            reason_code="",
+            reason="",
+            issued_at=fixture.wall,
+            requested_by="",
         )
         for seq, scope in enumerate(fixture.halts, 1)
-    )  # fmt: skip
+    )
     return halt.OrderSet(tuple(halt.Order(f"{body.seq:064x}", body, b"") for body in bodies))
 
 
 def _beat(fixture: Fixture) -> beat.BeatBody:
     return beat.BeatBody(
-        type=beat.TYPE, domain=fixture.domain, issuer=_ZERO, seq=1, prev_sha256=None,
-        issued_at=fixture.wall - fixture.lease_age_ms, ttl_ms=1, interval_ms=1, trust=_TRUST,
-        epoch=Mark(seq=fixture.epoch_seq, sha256=_ZERO), halts=Mark(seq=0, sha256=_ZERO),
-        state="run", gov_log=_LOG,
+        type=beat.TYPE,
+        domain=fixture.domain,
+        issuer=_ZERO,
+        seq=1,
+        prev_sha256=None,
+        issued_at=fixture.wall - fixture.lease_age_ms,
+        ttl_ms=1,
+        interval_ms=1,
+        trust=_TRUST,
+        epoch=Mark(seq=fixture.epoch_seq, sha256=_ZERO),
+        halts=Mark(seq=0, sha256=_ZERO),
+        state="run",
+        gov_log=_LOG,
         fleet=beat.FleetSummary(root=_ZERO, size=0, expected=0, diverged=0),
-    )  # fmt: skip
+    )
 
 
 _TRUST = TrustRef(version=1, sha256=_ZERO)

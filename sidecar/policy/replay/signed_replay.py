@@ -170,10 +170,18 @@ class SignedRules:
         if record.policy_sha != candidate.policy.sha256:
             return "differ", "the record names another policy than the epoch", True
         key = (
-            signed_for, record.decision, record.reason, record.rule, record.route, record.method,
-            rules.shape.path(record), record.parent_id is None, names_of(record),
-            candidate.reads_headers and headers_of(record), is_handshake(record),
-        )  # fmt: skip
+            signed_for,
+            record.decision,
+            record.reason,
+            record.rule,
+            record.route,
+            record.method,
+            rules.shape.path(record),
+            record.parent_id is None,
+            names_of(record),
+            candidate.reads_headers and headers_of(record),
+            is_handshake(record),
+        )
         if (known := self._known.get(key)) is not None:
             return known
         request = SignedRequest(record, candidate.table, candidate.policy, rules.model_line)
@@ -222,11 +230,22 @@ class SignedReplay:
         """Replay one decision, and count the result."""
         epoch = record.epoch
         key = (
-            epoch and epoch.sha, epoch and epoch.seq, record.inst, record.rollout,
-            record.policy_sha, record.decision, record.reason, record.rule, record.route,
-            record.method, record.path, record.parent_id is None, headers_of(record),
-            names_of(record), is_handshake(record),
-        )  # fmt: skip
+            epoch and epoch.sha,
+            epoch and epoch.seq,
+            record.inst,
+            record.rollout,
+            record.policy_sha,
+            record.decision,
+            record.reason,
+            record.rule,
+            record.route,
+            record.method,
+            record.path,
+            record.parent_id is None,
+            headers_of(record),
+            names_of(record),
+            is_handshake(record),
+        )
         tally = self._known.get(key)
         if tally is None:
             result, why, is_general = self._rules.replay(record)

@@ -277,10 +277,13 @@ def summarize(decision: Decision) -> Expected:
     match decision:
         case Permit(route=route, rule=rule, observed=observed, verdict=verdict):
             return Expected(
-                "permit", None if observed is None else observed.code, _name(rule), route.name,
+                "permit",
+                None if observed is None else observed.code,
+                _name(rule),
+                route.name,
                 clause=_name(verdict.clause if verdict is not None else None),
                 observed=observed is not None,
-            )  # fmt: skip
+            )
         case Exempt():
             return Expected("exempt", observed=False)
         case Denial(reason=reason, rule=rule, verdict=verdict, message=message):

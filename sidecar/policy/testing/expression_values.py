@@ -27,14 +27,29 @@ TEXT_MAX = 160  # characters of a value that is shown
 _CONSTANTS = frozenset(("bool", "string", *NUMBERS))
 _LEAVES = _CONSTANTS | {"name", "item"}
 _OPERATORS = {
-    "logical_and": "&&", "logical_or": "||", "equals": "==", "not_equals": "!=", "less": "<",
-    "less_equals": "<=", "greater": ">", "greater_equals": ">=", "add": "+", "subtract": "-",
-    "multiply": "*", "divide": "/", "modulo": "%", "in": "in",
-}  # fmt: skip
+    "logical_and": "&&",
+    "logical_or": "||",
+    "equals": "==",
+    "not_equals": "!=",
+    "less": "<",
+    "less_equals": "<=",
+    "greater": ">",
+    "greater_equals": ">=",
+    "add": "+",
+    "subtract": "-",
+    "multiply": "*",
+    "divide": "/",
+    "modulo": "%",
+    "in": "in",
+}
 _FORMS = {
-    "each": "{}", "logical_not": "!{}", "negate_int64": "-{}", "conditional": "{} ? {} : {}",
-    "index_list": "{}[{}]", "index_map": "{}[{}]",
-}  # fmt: skip
+    "each": "{}",
+    "logical_not": "!{}",
+    "negate_int64": "-{}",
+    "conditional": "{} ? {} : {}",
+    "index_list": "{}[{}]",
+    "index_map": "{}[{}]",
+}
 _METHODS = {"contains": "contains", "starts_with": "startsWith", "ends_with": "endsWith"}
 
 

@@ -204,9 +204,14 @@ def context_of(policy: Policy, routes: RouteTable, fixture: Fixture) -> Evaluati
     snapshot = fixture.snapshot(policy, routes)
     head = fixture.head_under(policy, routes)
     context = EvaluationContext(
-        head, routes, snapshot.lease, snapshot.epoch, fixture.workload, fixture.now,
+        head,
+        routes,
+        snapshot.lease,
+        snapshot.epoch,
+        fixture.workload,
+        fixture.now,
         parent=snapshot.parent_id(head),
-    )  # fmt: skip
+    )
     context.sources = policy.sources
     return context
 

@@ -108,9 +108,13 @@ def read_console(
 
 
 def read_any(
-    path: Path, environment: Mapping[str, str], *, files: bool = True, trust: Path | None = None,
+    path: Path,
+    environment: Mapping[str, str],
+    *,
+    files: bool = True,
+    trust: Path | None = None,
     other_kinds: tuple[str, ...] = (),
-) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:  # fmt: skip
+) -> Loaded[SidecarConfig] | Loaded[AuthorityConfig]:
     """Read the kind of configuration that the file names; `trust` stands in for `trust.file`.
 
     The error for an unknown kind also lists `other_kinds`, which the caller reads itself.
@@ -126,9 +130,14 @@ class _ConfigReader:
     """Reads file and environment. The constructor raises ConfigError if there are errors."""
 
     def __init__(
-        self, path: Path, kind: str, environment: Mapping[str, str], trust: Path | None = None,
-        *, files: bool,
-    ) -> None:  # fmt: skip
+        self,
+        path: Path,
+        kind: str,
+        environment: Mapping[str, str],
+        trust: Path | None = None,
+        *,
+        files: bool,
+    ) -> None:
         self.path = path
         self.folder = path.absolute().parent
         self.files, self.environment = files, environment

@@ -13,11 +13,24 @@ from sidecar.runtime.config.sections import SinkHeader
 
 _NAME = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]{1,128}")
 # The sidecar sets these, or they would change how the request and its response are transferred.
-_RESERVED = frozenset({
-    "accept-encoding", "connection", "content-encoding", "content-length", "content-type", "expect",
-    "host", "keep-alive", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade",
-    "user-agent",
-})  # fmt: skip
+_RESERVED = frozenset(
+    {
+        "accept-encoding",
+        "connection",
+        "content-encoding",
+        "content-length",
+        "content-type",
+        "expect",
+        "host",
+        "keep-alive",
+        "proxy-connection",
+        "te",
+        "trailer",
+        "transfer-encoding",
+        "upgrade",
+        "user-agent",
+    }
+)
 _SECRET_NAME = re.compile(r"authorization|cookie|password|secret|token|api-?key|[-_]key$")
 
 

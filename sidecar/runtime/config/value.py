@@ -23,8 +23,15 @@ from sidecar.runtime.config.sections import (
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
 _PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")
 _HTTP_KEYS = (
-    "url", "username", "passwordFile", "tokenFile", "headers", "caFile", "certFile", "keyFile",
-)  # fmt: skip
+    "url",
+    "username",
+    "passwordFile",
+    "tokenFile",
+    "headers",
+    "caFile",
+    "certFile",
+    "keyFile",
+)
 # The keys that each kind of sink has in addition to `_EVERY_SINK`.
 _SINK_KEYS = {
     "redis": ("url", "username", "passwordFile", "caFile", "certFile", "keyFile", "maxLen"),

@@ -108,9 +108,12 @@ class TrustFileWatch:
 
     def _warn(self, used: Trust, problem: str) -> None:
         self._log.warning(
-            logs.TRUST_FILE, file_version=self._file.version, used_version=used.version,
-            file=str(self._path), problem=problem,
-        )  # fmt: skip
+            logs.TRUST_FILE,
+            file_version=self._file.version,
+            used_version=used.version,
+            file=str(self._path),
+            problem=problem,
+        )
 
     async def run(self, used: Callable[[], Trust]) -> None:
         """Read the file periodically until this task is cancelled."""

@@ -119,9 +119,13 @@ class WitnessClient:
         try:
             tls = True if self._tls is None else await self._tls.current()
             async with self._session.request(
-                method, f"{self.url}/{path}", data=body, timeout=timeout, allow_redirects=False,
+                method,
+                f"{self.url}/{path}",
+                data=body,
+                timeout=timeout,
+                allow_redirects=False,
                 ssl=tls,
-            ) as response:  # fmt: skip
+            ) as response:
                 content = await response.content.read(MAX_BYTES + 1)
                 while len(content) <= MAX_BYTES and not response.content.at_eof():
                     content += await response.content.read(MAX_BYTES + 1 - len(content))

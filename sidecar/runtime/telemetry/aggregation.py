@@ -18,27 +18,49 @@ _Labelled = list[tuple[tuple[str, ...], float]]
 
 # Figures of an audit log. They stay true after its writer has ended, until another one reports
 # them.
-LOG_SERIES = frozenset({
-    "epochgate_audit_records_total", "epochgate_audit_chain_size", "epochgate_audit_disk_bytes",
-    "epochgate_audit_disk_budget_bytes", "epochgate_audit_budget_used_ratio",
-    "epochgate_audit_low_space_logs", "epochgate_audit_pruned_records",
-})  # fmt: skip
+LOG_SERIES = frozenset(
+    {
+        "epochgate_audit_records_total",
+        "epochgate_audit_chain_size",
+        "epochgate_audit_disk_bytes",
+        "epochgate_audit_disk_budget_bytes",
+        "epochgate_audit_budget_used_ratio",
+        "epochgate_audit_low_space_logs",
+        "epochgate_audit_pruned_records",
+    }
+)
 # The minimum counts here, because it shows if any log has no recent checkpoint, or little time.
-MINIMUM_SERIES = frozenset({
-    "epochgate_audit_last_checkpoint_timestamp_seconds", "epochgate_audit_budget_left_seconds",
-    "epochgate_audit_prunes_at_budget",
-})  # fmt: skip
+MINIMUM_SERIES = frozenset(
+    {
+        "epochgate_audit_last_checkpoint_timestamp_seconds",
+        "epochgate_audit_budget_left_seconds",
+        "epochgate_audit_prunes_at_budget",
+    }
+)
 # Each log has a budget of its own, so the fullest log counts.
 MAXIMUM_SERIES = frozenset({"epochgate_audit_budget_used_ratio"})
 # Prefixes of the metrics that come from the process with the follower.
 _FOLLOWER = (
-    "epochgate_build_info", "epochgate_gate_state", "epochgate_lease_", "epochgate_epoch_",
-    "epochgate_beat_", "epochgate_halts_", "epochgate_trust_", "epochgate_policy_",
-    "epochgate_peer_", "epochgate_round", "epochgate_quorum_", "epochgate_validation",
-    "epochgate_worker", "epochgate_integrity_",
-    "epochgate_sink_", "epochgate_expiry_", "epochgate_gate_hold", "epochgate_authorit",
+    "epochgate_build_info",
+    "epochgate_gate_state",
+    "epochgate_lease_",
+    "epochgate_epoch_",
+    "epochgate_beat_",
+    "epochgate_halts_",
+    "epochgate_trust_",
+    "epochgate_policy_",
+    "epochgate_peer_",
+    "epochgate_round",
+    "epochgate_quorum_",
+    "epochgate_validation",
+    "epochgate_worker",
+    "epochgate_integrity_",
+    "epochgate_sink_",
+    "epochgate_expiry_",
+    "epochgate_gate_hold",
+    "epochgate_authorit",
     "epochgate_clock_",
-)  # fmt: skip
+)
 
 
 class Figures(msgspec.Struct, frozen=True):

@@ -109,21 +109,28 @@ def _own_entries(own: Validity | None, client_ca: Validity | None) -> list[Expir
     )
     return [
         Expiry(
-            kind, f"certificate in {key}", dates.not_before, dates.not_after,
-            "Clients cannot connect.", f"Replace `{key}`; no restart is needed.",
+            kind,
+            f"certificate in {key}",
+            dates.not_before,
+            dates.not_after,
+            "Clients cannot connect.",
+            f"Replace `{key}`; no restart is needed.",
         )
         for kind, key, dates in found
         if dates is not None
-    ]  # fmt: skip
+    ]
 
 
 def of_files(server: TlsServer) -> dict[Kind, Expiry]:
     """Return the entries of `certFile` and `caFile`, as far as these files can be read."""
     # A chain ends with its first certificate to expire, a bundle at the latest with its last.
-    return _entries(server, {
-        Kind.CLIENT_CERTIFICATE: min(_read_file(server.files.cert), default=None),
-        Kind.CA_CERTIFICATE: max(_read_file(server.files.ca), default=None),
-    })  # fmt: skip
+    return _entries(
+        server,
+        {
+            Kind.CLIENT_CERTIFICATE: min(_read_file(server.files.cert), default=None),
+            Kind.CA_CERTIFICATE: max(_read_file(server.files.ca), default=None),
+        },
+    )
 
 
 def of_handshake(server: TlsServer) -> dict[Kind, Expiry]:
@@ -160,12 +167,16 @@ def _handshake(server: TlsServer, context: ssl.SSLContext) -> list[bytes]:
 def _entries(server: TlsServer, found: dict[Kind, Validity | None]) -> dict[Kind, Expiry]:
     return {
         kind: Expiry(
-            kind, f"{_TEXTS[kind][0]} {server.name}", dates.not_before, dates.not_after,
-            f"New connections to {server.name} fail.", _TEXTS[kind][1],
+            kind,
+            f"{_TEXTS[kind][0]} {server.name}",
+            dates.not_before,
+            dates.not_after,
+            f"New connections to {server.name} fail.",
+            _TEXTS[kind][1],
         )
         for kind, dates in found.items()
         if dates is not None
-    }  # fmt: skip
+    }
 
 
 def _read_file(path: Path | None) -> Iterable[Validity]:

@@ -87,9 +87,13 @@ class ExpiryWatch:
     """
 
     def __init__(
-        self, in_force: Callable[[], InForce], servers: Sequence[TlsServer], log: Log, clock: Clock,
+        self,
+        in_force: Callable[[], InForce],
+        servers: Sequence[TlsServer],
+        log: Log,
+        clock: Clock,
         own: Callable[[], Sequence[Expiry]] = tuple,
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._own = own
         self._in_force, self._log, self._clock = in_force, log, clock
         self._readers = [CertificateReader(server, clock) for server in servers]
@@ -128,10 +132,15 @@ class ExpiryWatch:
             status = entry.status(now)
             write = self._log.error if status == "expired" else self._log.warning
             write(
-                logs.EXPIRY, message=entry.summary(now), kind=entry.kind.value, name=entry.name,
-                status=status, not_after=expiry.format_date(entry.not_after), effect=entry.effect,
+                logs.EXPIRY,
+                message=entry.summary(now),
+                kind=entry.kind.value,
+                name=entry.name,
+                status=status,
+                not_after=expiry.format_date(entry.not_after),
+                effect=entry.effect,
                 advice=entry.advice,
-            )  # fmt: skip
+            )
 
     async def run(self) -> None:
         """Read certificates and log warnings until this task is cancelled."""

@@ -58,10 +58,24 @@ class Observer:
     """
 
     __slots__ = (
-        "_causes", "_clock", "_failing_peers", "_log", "_metrics", "_next_tls_line",
-        "_next_upstream_line", "_peers", "_problems", "_seen", "_served", "_snapshot",
-        "_unlogged_failures", "_unlogged_tls_failures", "_warned_policy", "_ways", "diagnosis",
-    )  # fmt: skip
+        "_causes",
+        "_clock",
+        "_failing_peers",
+        "_log",
+        "_metrics",
+        "_next_tls_line",
+        "_next_upstream_line",
+        "_peers",
+        "_problems",
+        "_seen",
+        "_served",
+        "_snapshot",
+        "_unlogged_failures",
+        "_unlogged_tls_failures",
+        "_warned_policy",
+        "_ways",
+        "diagnosis",
+    )
 
     def __init__(self, metrics: Metrics, log: Log, clock: Clock) -> None:
         self._metrics, self._log, self._clock = metrics, log, clock
@@ -150,9 +164,12 @@ class Observer:
             self._unlogged_tls_failures += 1
             return
         self._log.warning(
-            logs.TLS_FAILED, reason=reason.code, client=client, problem=problem,
+            logs.TLS_FAILED,
+            reason=reason.code,
+            client=client,
+            problem=problem,
             not_logged=self._unlogged_tls_failures,
-        )  # fmt: skip
+        )
         self._next_tls_line, self._unlogged_tls_failures = now.boot + UPSTREAM_LINE_NS, 0
 
     def on_upstream_failure(
@@ -163,9 +180,14 @@ class Observer:
             self._unlogged_failures += 1
             return
         self._log.warning(
-            logs.UPSTREAM_FAILED, reason=reason.code, title=reason.title, address=problem.address,
-            problem=problem.detail, decision_id=decision_id, not_logged=self._unlogged_failures,
-        )  # fmt: skip
+            logs.UPSTREAM_FAILED,
+            reason=reason.code,
+            title=reason.title,
+            address=problem.address,
+            problem=problem.detail,
+            decision_id=decision_id,
+            not_logged=self._unlogged_failures,
+        )
         self._next_upstream_line, self._unlogged_failures = now.boot + UPSTREAM_LINE_NS, 0
 
     # --- the follower ---
@@ -209,9 +231,14 @@ class Observer:
             if order.sha256 not in reported:
                 body = order.body
                 self._log.warning(
-                    logs.ORDER, action=body.action, id=body.halt_id, scope=body.scope.kind,
-                    value=body.scope.value, clears=body.clears, why=body.reason,
-                )  # fmt: skip
+                    logs.ORDER,
+                    action=body.action,
+                    id=body.halt_id,
+                    scope=body.scope.kind,
+                    value=body.scope.value,
+                    clears=body.clears,
+                    why=body.reason,
+                )
 
     def _report_state(
         self, state: State, reason: Reason | None, snapshot: Snapshot, now: Now

@@ -10,14 +10,27 @@ from typing import Any
 
 from sidecar.core.reason import BY_CODE, Reason
 
-LOCAL_FAULTS = frozenset({
-    Reason.CLOCK_STEP, Reason.CLOCK_REGRESSION, Reason.SUSPEND_GAP,
-    Reason.CODE_DIGEST_MISMATCH, Reason.CONFIG_DIGEST_MISMATCH, Reason.MODEL_DIGEST_MISMATCH,
-    Reason.INTEGRITY_STALE, Reason.STATE_CORRUPT, Reason.STATE_UNWRITABLE, Reason.REPORT_MISMATCH,
-    Reason.AUDIT_CHAIN_BREAK, Reason.AUDIT_UNWRITABLE, Reason.AUDIT_BACKPRESSURE,
-    Reason.CHECKPOINT_STALE, Reason.AUDIT_INCONSISTENT, Reason.AUDIT_TRUNCATED,
-    Reason.AUDIT_BUDGET_FULL,
-})  # fmt: skip
+LOCAL_FAULTS = frozenset(
+    {
+        Reason.CLOCK_STEP,
+        Reason.CLOCK_REGRESSION,
+        Reason.SUSPEND_GAP,
+        Reason.CODE_DIGEST_MISMATCH,
+        Reason.CONFIG_DIGEST_MISMATCH,
+        Reason.MODEL_DIGEST_MISMATCH,
+        Reason.INTEGRITY_STALE,
+        Reason.STATE_CORRUPT,
+        Reason.STATE_UNWRITABLE,
+        Reason.REPORT_MISMATCH,
+        Reason.AUDIT_CHAIN_BREAK,
+        Reason.AUDIT_UNWRITABLE,
+        Reason.AUDIT_BACKPRESSURE,
+        Reason.CHECKPOINT_STALE,
+        Reason.AUDIT_INCONSISTENT,
+        Reason.AUDIT_TRUNCATED,
+        Reason.AUDIT_BUDGET_FULL,
+    }
+)
 HALTS = frozenset({Reason.HALT_GLOBAL, Reason.HALT_SCOPED})
 
 

@@ -45,10 +45,14 @@ _TRACE_ID = re.compile(r"(?!0{32})[0-9a-f]{32}")
 # As with a status of 4xx, the other codes are no failure of a server.
 _GRPC_SERVER_ERRORS = frozenset(
     {
-        GrpcCode.UNKNOWN, GrpcCode.DEADLINE_EXCEEDED, GrpcCode.UNIMPLEMENTED, GrpcCode.INTERNAL,
-        GrpcCode.UNAVAILABLE, GrpcCode.DATA_LOSS,
+        GrpcCode.UNKNOWN,
+        GrpcCode.DEADLINE_EXCEEDED,
+        GrpcCode.UNIMPLEMENTED,
+        GrpcCode.INTERNAL,
+        GrpcCode.UNAVAILABLE,
+        GrpcCode.DATA_LOSS,
     }
-)  # fmt: skip
+)
 _TRACEPARENT = re.compile(r"[0-9a-f]{2}-([0-9a-f]{32})-(?!0{16})([0-9a-f]{16})-([0-9a-f]{2})")
 _SAMPLED = 1
 _KNOWS_PARENT = trace_pb2.SPAN_FLAGS_CONTEXT_HAS_IS_REMOTE_MASK
@@ -139,11 +143,15 @@ def _span(log: str, request: EndedRequest) -> Span:
         "epochgate.sent": None if ended == INTERRUPTED else outcome is not None and outcome.sent,
     }
     span = Span(
-        trace_id=digest[:16], span_id=digest[16:24], flags=_SAMPLED | _KNOWS_PARENT,
-        name=(decision and decision.method) or "HTTP", kind=Span.SPAN_KIND_SERVER,
-        start_time_unix_nano=start_ns, end_time_unix_nano=end_ns,
+        trace_id=digest[:16],
+        span_id=digest[16:24],
+        flags=_SAMPLED | _KNOWS_PARENT,
+        name=(decision and decision.method) or "HTTP",
+        kind=Span.SPAN_KIND_SERVER,
+        start_time_unix_nano=start_ns,
+        end_time_unix_nano=end_ns,
         attributes=_pairs(attributes),
-    )  # fmt: skip
+    )
     if error:
         span.status.code = Status.STATUS_CODE_ERROR
         span.status.message = "" if reason is None else reason.title

@@ -40,23 +40,39 @@ class _Format(Word):
 
 @click.command(epilog=EXAMPLES)
 @click.argument("folder", type=EXISTING_FOLDER, required=False)
-@click.option("--draft", type=FILE,
-              help="If the fleet differs, write the draft of the next epoch to this file. An equal "
-                   "draft in the file stays, with its signatures.")  # fmt: skip
-@click.option("--reason", default="",
-              help="Reason for the new epoch, as free text. The draft contains it.")  # fmt: skip
-@click.option("--url", metavar="URL",
-              help="Status port of an authority, to read the fleet without a password.  [default: "
-                   "the peers, or listen.status in --config if there is no password]")  # fmt: skip
+@click.option(
+    "--draft",
+    type=FILE,
+    help="If the fleet differs, write the draft of the next epoch to this file. An equal "
+    "draft in the file stays, with its signatures.",
+)
+@click.option(
+    "--reason", default="", help="Reason for the new epoch, as free text. The draft contains it."
+)
+@click.option(
+    "--url",
+    metavar="URL",
+    help="Status port of an authority, to read the fleet without a password.  [default: "
+    "the peers, or listen.status in --config if there is no password]",
+)
 @peer_options
-@click.option("-o", "--output", type=_Format(["table", "text", "markdown", "json"]),
-              default="text",
-              help="Output format. `table` and `text` both select the default, which is for "
-                   "people. `markdown` is for a pull request.")  # fmt: skip
+@click.option(
+    "-o",
+    "--output",
+    type=_Format(["table", "text", "markdown", "json"]),
+    default="text",
+    help="Output format. `table` and `text` both select the default, which is for "
+    "people. `markdown` is for a pull request.",
+)
 def plan(
-    *, options: PeerOptions, folder: Path | None, draft: Path | None, reason: str, url: str | None,
+    *,
+    options: PeerOptions,
+    folder: Path | None,
+    draft: Path | None,
+    reason: str,
+    url: str | None,
     output: str,
-) -> None:  # fmt: skip
+) -> None:
     """Show how the fleet differs from the files in FOLDER.
 
     policy.yaml and routes.yaml are for all services. A service with a policy or routes of its own

@@ -38,9 +38,14 @@ TIMEOUT_S = 30
 STATE_MAX_BYTES = 64 * 1024 * 1024
 BEAT_AGE_MAX_MS = 60_000  # also covers the difference of the clocks
 DOUBTS = (
-    Condition.NO_EPOCH, Condition.EPOCH_DENIED, Condition.EPOCH_PENDING, Condition.EPOCH_CONFLICT,
-    Condition.TOO_FEW_PEERS, Condition.UNCOMMITTED, Condition.TRUST_CONFLICT,
-)  # fmt: skip
+    Condition.NO_EPOCH,
+    Condition.EPOCH_DENIED,
+    Condition.EPOCH_PENDING,
+    Condition.EPOCH_CONFLICT,
+    Condition.TOO_FEW_PEERS,
+    Condition.UNCOMMITTED,
+    Condition.TRUST_CONFLICT,
+)
 USE_PEERS = "read the peers instead: put the read-only password into passwords/viewer"
 
 

@@ -130,8 +130,12 @@ def _git(folder: Path, *words: str) -> bytes:
         return b""
     try:
         return subprocess.run(  # noqa: S603, without a shell
-            [program, *words], cwd=folder, stdin=subprocess.DEVNULL, capture_output=True,
-            check=True, timeout=TIMEOUT_S,
-        ).stdout  # fmt: skip
+            [program, *words],
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            check=True,
+            timeout=TIMEOUT_S,
+        ).stdout
     except subprocess.SubprocessError:
         return b""

@@ -88,10 +88,13 @@ class Report:
     def _as_json(self) -> dict[str, object]:
         newest, kept = self.comparison.before.epoch, self.kept
         draft = kept and {
-            "file": str(kept.path), "sha256": kept.draft.sha256, "action": kept.action,
-            "signed": len(kept.tally.signed), "needed": kept.tally.need,
+            "file": str(kept.path),
+            "sha256": kept.draft.sha256,
+            "action": kept.action,
+            "signed": len(kept.tally.signed),
+            "needed": kept.tally.need,
             "complete": not kept.tally.missing,
-        }  # fmt: skip
+        }
         return {
             "differs": self.review is not None,
             "epoch": None if newest is None else newest.seq,

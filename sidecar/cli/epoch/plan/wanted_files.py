@@ -62,10 +62,12 @@ class WantedFiles:
         for service in {**base.by_service, **self.by_service}:
             policy, routes = self.by_service.get(service, (None, None))
             base = base.changed(
-                service, policy, routes,
+                service,
+                policy,
+                routes,
                 policy=UNSET if policy is None else policy_ref(policy),
                 routes=UNSET if routes is None else routes_ref(routes),
-            )  # fmt: skip
+            )
         return base.without(*(name for name, one in base.by_service.items() if one == NO_ENTRY))
 
     def follow(self, before: NewestEpoch) -> EpochPlan:

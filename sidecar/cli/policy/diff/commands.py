@@ -80,10 +80,15 @@ def _show(changes: Sequence[Change], total: Effect) -> None:
         terminal.print_text("no difference")
         return
     rows = [
-        (change.where, change.what, _short(change.before), _short(change.after),
-         change.effect.value)
+        (
+            change.where,
+            change.what,
+            _short(change.before),
+            _short(change.after),
+            change.effect.value,
+        )
         for change in changes
-    ]  # fmt: skip
+    ]
     terminal.table(("where", "what", "before", "after", "effect"), rows)
     terminal.print_text(f"{len(changes)} differences: {SUMMARIES[total]}")
 

@@ -56,53 +56,95 @@ Example:
 """
 
 _OPTIONS = (
-    click.option("--audit", "place", type=click.Path(path_type=Path, exists=True),
-                 help="Audit log to replay: its folder, the folder of an export (`epochgate audit "
-                      "export`), or a file of records."),
-    click.option("--access-log", "access_logs", multiple=True, metavar="FILE",
-                 type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True),
-                 help="Access log to replay instead of an audit log: of nginx, Apache, Envoy, "
-                      "uvicorn or Ollama, or JSON lines. It may be compressed. - reads standard "
-                      "input. Can be repeated."),
-    click.option("--candidate", type=EXISTING_FILE,
-                 help="New policy to try on the requests. Without this option, the command reports "
-                      "the decisions in the audit log as they are."),
-    click.option("--as-signed", is_flag=True,
-                 help="Decide each recorded request again under the policy and the routes that "
-                      "were in force for it. The command reads them from the peers or from "
-                      "--governance."),
+    click.option(
+        "--audit",
+        "place",
+        type=click.Path(path_type=Path, exists=True),
+        help="Audit log to replay: its folder, the folder of an export (`epochgate audit "
+        "export`), or a file of records.",
+    ),
+    click.option(
+        "--access-log",
+        "access_logs",
+        multiple=True,
+        metavar="FILE",
+        type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True),
+        help="Access log to replay instead of an audit log: of nginx, Apache, Envoy, "
+        "uvicorn or Ollama, or JSON lines. It may be compressed. - reads standard "
+        "input. Can be repeated.",
+    ),
+    click.option(
+        "--candidate",
+        type=EXISTING_FILE,
+        help="New policy to try on the requests. Without this option, the command reports "
+        "the decisions in the audit log as they are.",
+    ),
+    click.option(
+        "--as-signed",
+        is_flag=True,
+        help="Decide each recorded request again under the policy and the routes that "
+        "were in force for it. The command reads them from the peers or from "
+        "--governance.",
+    ),
     GOVERNANCE,
-    click.option("--routes", "table", type=EXISTING_FILE,
-                 help="Route table to use with the new policy. Without this option, the command "
-                      "assumes that every path has a route."),
-    click.option("--recorded-under", "earlier", multiple=True, type=EXISTING_FILE,
-                 help="Policy that was in force when the log was written. This policy lists "
-                      "the headers that were recorded. Can be repeated."),
-    for_option("Replay only the decisions of this service. The command reads from the peers what "
-               "is in force for it, and uses this as the default of --routes, --recorded-under and "
-               "--service, and with --access-log of --candidate."),
-    click.option("--service", default="", help="Service name for expressions that use "
-                                               "workload.service."),
-    click.option("--region", default="", help="Region name for expressions that use "
-                                              "workload.region."),
-    click.option("--instance", default="", help="Instance name for expressions that use "
-                                                "workload.instance."),
-    click.option("--since", type=TIME,
-                 help="Replay only decisions since this time, such as 15m (15 minutes ago) or "
-                      "2026-11-26T05:00:00Z."),
-    click.option("--until", type=TIME,
-                 help="Replay only decisions before this time, such as 15m (15 minutes ago) or "
-                      "2026-11-26T05:00:00Z."),
+    click.option(
+        "--routes",
+        "table",
+        type=EXISTING_FILE,
+        help="Route table to use with the new policy. Without this option, the command "
+        "assumes that every path has a route.",
+    ),
+    click.option(
+        "--recorded-under",
+        "earlier",
+        multiple=True,
+        type=EXISTING_FILE,
+        help="Policy that was in force when the log was written. This policy lists "
+        "the headers that were recorded. Can be repeated.",
+    ),
+    for_option(
+        "Replay only the decisions of this service. The command reads from the peers what "
+        "is in force for it, and uses this as the default of --routes, --recorded-under and "
+        "--service, and with --access-log of --candidate."
+    ),
+    click.option(
+        "--service", default="", help="Service name for expressions that use workload.service."
+    ),
+    click.option(
+        "--region", default="", help="Region name for expressions that use workload.region."
+    ),
+    click.option(
+        "--instance", default="", help="Instance name for expressions that use workload.instance."
+    ),
+    click.option(
+        "--since",
+        type=TIME,
+        help="Replay only decisions since this time, such as 15m (15 minutes ago) or "
+        "2026-11-26T05:00:00Z.",
+    ),
+    click.option(
+        "--until",
+        type=TIME,
+        help="Replay only decisions before this time, such as 15m (15 minutes ago) or "
+        "2026-11-26T05:00:00Z.",
+    ),
     journal_options.KEYS,
     journal_options.KEY_FILE,
-    click.option("--insecure-no-verify", "unverified", is_flag=True,
-                 help="Do not verify the log. This takes half the time, but the records may be "
-                      "forged."),
-    click.option("--fail-on-flip", "fail_on", type=Word(list(FAIL_ON)),
-                 help="Exit with status 83 if the new policy causes at least one change of this "
-                      "kind. A request that would be denied counts as permit-to-deny."),
+    click.option(
+        "--insecure-no-verify",
+        "unverified",
+        is_flag=True,
+        help="Do not verify the log. This takes half the time, but the records may be forged.",
+    ),
+    click.option(
+        "--fail-on-flip",
+        "fail_on",
+        type=Word(list(FAIL_ON)),
+        help="Exit with status 83 if the new policy causes at least one change of this "
+        "kind. A request that would be denied counts as permit-to-deny.",
+    ),
     output_option,
-)  # fmt: skip
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -327,10 +369,15 @@ def _signed_table(found: SignedReplay, title: str, is_listed: Callable[[Finding]
         return
     terminal.print_text("", title)
     rows = [
-        (finding.epoch, f"{tally.count:,}", finding.recorded, finding.why or "the same",
-         tally.examples[0])
+        (
+            finding.epoch,
+            f"{tally.count:,}",
+            finding.recorded,
+            finding.why or "the same",
+            tally.examples[0],
+        )
         for finding, tally in groups[:ROWS_MAX]
-    ]  # fmt: skip
+    ]
     terminal.table(("epoch", "count", "recorded", "replay", "for example"), rows)
     if rest := groups[ROWS_MAX:]:
         count = sum(tally.count for _, tally in rest)
@@ -346,13 +393,17 @@ def _signed_json(found: SignedReplay) -> dict[str, object]:
         "observed": found.count_observed(),
         "groups": [
             {
-                "result": finding.result, "epoch": finding.epoch, "recorded": finding.recorded,
-                "observed": finding.is_observed, "why": finding.why or None,
-                "count": tally.count, "examples": tally.examples,
+                "result": finding.result,
+                "epoch": finding.epoch,
+                "recorded": finding.recorded,
+                "observed": finding.is_observed,
+                "why": finding.why or None,
+                "count": tally.count,
+                "examples": tally.examples,
             }
             for finding, tally in found
         ],
-    }  # fmt: skip
+    }
 
 
 def _read_audit_logs(
@@ -362,14 +413,18 @@ def _read_audit_logs(
     assert given.place is not None, "checked with the options"
     sources = list(
         record_source.read(
-            given.place, journal_options.read_log_keys(given.keys, given.key_file),
+            given.place,
+            journal_options.read_log_keys(given.keys, given.key_file),
             lambda: Replay(
-                candidate, given.since, given.until, given.for_service or "",
+                candidate,
+                given.since,
+                given.until,
+                given.for_service or "",
                 None if rules is None else SignedReplay(rules),
             ),
             verify=not given.unverified,
         )
-    )  # fmt: skip
+    )
     flips = Flips()
     for source in sources:
         if source.result == record_source.FAILED:

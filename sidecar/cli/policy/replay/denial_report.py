@@ -63,10 +63,16 @@ def _table(result: Result, groups: Sequence[tuple[Group, Tally]]) -> None:
         "for example",
     )
     rows = [
-        (f"{tally.count:,}", *([_number(tally.succeeded)] if has_status else []),
-         *_cause(group.finding), group.method or None, group.path or None, tally.examples[0])
+        (
+            f"{tally.count:,}",
+            *([_number(tally.succeeded)] if has_status else []),
+            *_cause(group.finding),
+            group.method or None,
+            group.path or None,
+            tally.examples[0],
+        )
         for group, tally in groups[:ROWS_MAX]
-    ]  # fmt: skip
+    ]
     terminal.table(headers, rows)
     if rest := groups[ROWS_MAX:]:
         count = sum(tally.count for _, tally in rest)
@@ -99,10 +105,14 @@ def as_json(denials: Denials) -> dict[str, object]:
         "results": {result.name.lower(): denials.results[result] for result in Result},
         "groups": [
             {
-                **group.finding._asdict(), "result": group.finding.result.name.lower(),
-                "method": group.method, "path": group.path, "count": tally.count,
-                "succeeded": tally.succeeded, "examples": tally.examples,
+                **group.finding._asdict(),
+                "result": group.finding.result.name.lower(),
+                "method": group.method,
+                "path": group.path,
+                "count": tally.count,
+                "succeeded": tally.succeeded,
+                "examples": tally.examples,
             }
             for group, tally in denials
         ],
-    }  # fmt: skip
+    }

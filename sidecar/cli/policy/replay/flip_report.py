@@ -46,11 +46,19 @@ def show(trial: Policy, sources: Sequence[Source], flips: Flips) -> None:
 
 def _table(flips: Flips) -> None:
     rows = [
-        (group.kind.value, f"{tally.count:,}", reason_text(group.was), group.was_rule, group.route,
-         reason_text(group.now), group.now_rule, " ".join(tally.examples))
+        (
+            group.kind.value,
+            f"{tally.count:,}",
+            reason_text(group.was),
+            group.was_rule,
+            group.route,
+            reason_text(group.now),
+            group.now_rule,
+            " ".join(tally.examples),
+        )
         for group, tally in flips
         if group.kind in LISTED
-    ]  # fmt: skip
+    ]
     if rows:
         terminal.print_text()
         headers = ("change", "count", "was", "rule", "route", "now", "rule", "for example")
@@ -106,8 +114,11 @@ def as_json(trial: Policy, sources: Sequence[Source], flips: Flips) -> dict[str,
 
 def _group(group: Group, tally: Tally) -> dict[str, object]:
     return {
-        "kind": group.kind.value, "count": tally.count,
+        "kind": group.kind.value,
+        "count": tally.count,
         "was": {"decision": group.decision, "reason": group.was, "rule": group.was_rule},
-        "route": group.route, "now": {"reason": group.now, "rule": group.now_rule},
-        "why": group.why or None, "examples": tally.examples,
-    }  # fmt: skip
+        "route": group.route,
+        "now": {"reason": group.now, "rule": group.now_rule},
+        "why": group.why or None,
+        "examples": tally.examples,
+    }

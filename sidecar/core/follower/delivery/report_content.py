@@ -79,10 +79,17 @@ def summarize(content: ReportContent, delivery: object, now: Now) -> Summary:
     snapshot, status = content.snapshot, content.status
     lease_ms, epoch = _lease_ms_left(snapshot, now), snapshot.epoch
     major = (
-        snapshot.state(now), snapshot.holds, status.holds, content.trust,
-        epoch.sha256 if epoch else content.known_epoch, snapshot.policy.sha256,
-        snapshot.routes.sha256, content.orders.sha256, content.orders.drills, content.runtime,
-    )  # fmt: skip
+        snapshot.state(now),
+        snapshot.holds,
+        status.holds,
+        content.trust,
+        epoch.sha256 if epoch else content.known_epoch,
+        snapshot.policy.sha256,
+        snapshot.routes.sha256,
+        content.orders.sha256,
+        content.orders.drills,
+        content.runtime,
+    )
     no_lease_reason = snapshot.no_lease_reason if snapshot.lease is None else None
     minor = snapshot.unmet, no_lease_reason, content.lifecycle, status.problems, delivery
     traffic = status.traffic or report_counters.total_traffic(status.counters)
@@ -100,9 +107,16 @@ def encode(body: ReportBody) -> bytes:
 
 
 def make_body(
-    identity: Identity, domain: str, content: ReportContent, now: Now,
-    *, previous: SentReport | None, nonce: bytes, ways: Mapping[str, int], slower_ms: int,
-) -> ReportBody:  # fmt: skip
+    identity: Identity,
+    domain: str,
+    content: ReportContent,
+    now: Now,
+    *,
+    previous: SentReport | None,
+    nonce: bytes,
+    ways: Mapping[str, int],
+    slower_ms: int,
+) -> ReportBody:
     """Return the fields of the report after `previous`.
 
     `ways` are more counters, and `slower_ms` says how much longer than configured a round lasts.

@@ -139,12 +139,16 @@ class PeerReads:
         own = reporter.take_keys_to_inspect(peer) if reporter else ()
         earlier = self.earlier_keys.keys_to_read if self._verifier.has_unknown_signers else ()
         read = current.asked[peer] = ev.ReadPeer(
-            peer, current.number, (*beats, *earlier, self._successor),
-            () if counts else self._halts, REPLY_MAX_BYTES,
+            peer,
+            current.number,
+            (*beats, *earlier, self._successor),
+            () if counts else self._halts,
+            REPLY_MAX_BYTES,
             reporter.proof_fields(peer, self._issuers) if reporter and (with_proofs or own) else (),
             reporter.writer.commands(peer) if reporter else (),
-            own, self._halts if counts else (),
-        )  # fmt: skip
+            own,
+            self._halts if counts else (),
+        )
         return read
 
     def _can_count(self, peer: PeerId) -> bool:

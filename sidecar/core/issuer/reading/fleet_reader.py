@@ -98,9 +98,14 @@ class FleetReader:
     """
 
     def __init__(
-        self, domain: str, fleet: Fleet, time_ms: int, services: frozenset[str] = frozenset(),
-        *, only_reports: bool = False,
-    ) -> None:  # fmt: skip
+        self,
+        domain: str,
+        fleet: Fleet,
+        time_ms: int,
+        services: frozenset[str] = frozenset(),
+        *,
+        only_reports: bool = False,
+    ) -> None:
         self._only_reports = only_reports
         self._domain, self._fleet, self._services = domain, fleet, services
         self._time_ns = time_ms * NS_PER_MS
@@ -179,9 +184,8 @@ class FleetReader:
         for peer in peers:
             if peer not in self._peers:
                 pods = PodReads(
-                    peer, self._domain, self._fleet, self._services,
-                    only_reports=self._only_reports,
-                )  # fmt: skip
+                    peer, self._domain, self._fleet, self._services, only_reports=self._only_reports
+                )
                 self._peers[peer] = _PeerReads(peer, self._domain, pods)
         self._asked = {peer: self._peers[peer] for peer in peers}
         self._began, self.failures = now.boot, {}
@@ -281,10 +285,14 @@ class FleetReader:
                 reads.junk_at = now.boot
         self.unread = max((reads.pods.unread + reads.hash.unread for reads in heard), default=0)
         self.unread += self._nonces.unread if self._only_reports else 0
-        self.is_complete = bool(heard) and not self.unread and all(
-            reads.hash.is_searched and (reads.pods.search.is_refused or since == self._began)
-            for reads, since in zip(heard, searched, strict=True)
-        )  # fmt: skip
+        self.is_complete = (
+            bool(heard)
+            and not self.unread
+            and all(
+                reads.hash.is_searched and (reads.pods.search.is_refused or since == self._began)
+                for reads, since in zip(heard, searched, strict=True)
+            )
+        )
 
     def conditions(self, now: Now) -> Mapping[Condition, str]:
         """Return what operators are told after a read; an empty detail ends a condition."""

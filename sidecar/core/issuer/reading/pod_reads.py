@@ -66,9 +66,14 @@ class PodReads:
     """
 
     def __init__(
-        self, peer: PeerId, domain: str, fleet: Fleet, services: frozenset[str],
-        *, only_reports: bool,
-    ) -> None:  # fmt: skip
+        self,
+        peer: PeerId,
+        domain: str,
+        fleet: Fleet,
+        services: frozenset[str],
+        *,
+        only_reports: bool,
+    ) -> None:
         self._peer, self._fleet = peer, fleet
         self._verifier, self._departures = fleet.verifier, fleet.departures
         self._services, self._only_reports = services, only_reports

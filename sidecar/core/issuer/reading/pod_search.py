@@ -55,9 +55,14 @@ class PodSearch:
     """
 
     def __init__(
-        self, domain: str, services: frozenset[str], known: Container[bytes],
-        is_new: Callable[[PodKeys], bool], *, finds_junk: bool,
-    ) -> None:  # fmt: skip
+        self,
+        domain: str,
+        services: frozenset[str],
+        known: Container[bytes],
+        is_new: Callable[[PodKeys], bool],
+        *,
+        finds_junk: bool,
+    ) -> None:
         self._domain, self._is_new, self._finds_junk = domain, is_new, finds_junk
         self._prefix = pod_keys.prefix(domain).encode()
         self._pattern = f"{pod_keys.prefix(domain)}{_match_services(services)}*"

@@ -76,10 +76,14 @@ class ClaimExchange:
         if self._started_at is None:
             self._started_at = now.wall
         body = Claim(
-            type=claim.TYPE, domain=self._domain, process=self._process.id,
-            name=self._process.name, reserved=self.reserved,
-            started_at=max(0, self._started_at), renewed_at=max(0, now.wall),
-        )  # fmt: skip
+            type=claim.TYPE,
+            domain=self._domain,
+            process=self._process.id,
+            name=self._process.name,
+            reserved=self.reserved,
+            started_at=max(0, self._started_at),
+            renewed_at=max(0, now.wall),
+        )
         result = self._process.sign(Sign(claim.PAYLOAD_TYPE, canonical.dump(body)))
         if isinstance(result, Signed):
             self._raw, self._renewed, self.sign_failure = result.envelope, now.boot, ""

@@ -78,8 +78,12 @@ _COMPARISONS: Mapping[str, Make] = {
     "greater_equals": operation.greater_equals,
 }
 _ORDERED = {
-    "bool": BOOL, "int64": INT, "string": STRING, "duration": DURATION, "timestamp": TIMESTAMP,
-}  # fmt: skip
+    "bool": BOOL,
+    "int64": INT,
+    "string": STRING,
+    "duration": DURATION,
+    "timestamp": TIMESTAMP,
+}
 
 
 def _comparisons() -> Iterator[tuple[str, Overload]]:

@@ -16,9 +16,17 @@ from sidecar.core.rules.expression.value_types import (
 _WHOLE = re.compile(r"[ \t\n\v\f\r]*([+-]?[0-9]+)[ \t\n\v\f\r]*\Z", re.ASCII)
 _DIGITS_MAX = 4096  # including leading zeros; Python refuses more than 4300
 _TRUTHS = {
-    "1": True, "t": True, "true": True, "TRUE": True, "True": True,
-    "0": False, "f": False, "false": False, "FALSE": False, "False": False,
-}  # fmt: skip
+    "1": True,
+    "t": True,
+    "true": True,
+    "TRUE": True,
+    "True": True,
+    "0": False,
+    "f": False,
+    "false": False,
+    "FALSE": False,
+    "False": False,
+}
 _LOWER = {code: code + 32 for code in range(ord("A"), ord("Z") + 1)}
 _UPPER = {code + 32: code for code in _LOWER}
 

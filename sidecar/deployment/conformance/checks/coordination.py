@@ -95,10 +95,17 @@ async def halted(deployment: Deployment) -> str:
     """Halt both sidecars with one key, even across a restart; only two keys clear the halt."""
     output = json.loads(
         await deployment.succeed(
-            "halt", "--config", "authority.yaml", "--reason", "conformance",
-            "--key", "trust/keys/halt-1.key", "-o", "json",
+            "halt",
+            "--config",
+            "authority.yaml",
+            "--reason",
+            "conformance",
+            "--key",
+            "trust/keys/halt-1.key",
+            "-o",
+            "json",
         )
-    )  # fmt: skip
+    )
     for gate in deployment.gates:
         await until_answered(gate.view, "EG901")
     await deployment.there.restart()
@@ -106,9 +113,15 @@ async def halted(deployment: Deployment) -> str:
     state = await deployment.view.state()
     expect(state["state"] == "halted" and state["halts"], f"state is {state['state']}")
     clear = (
-        "clear", output["halt_id"], "--config", "authority.yaml", "--reason", "conformance",
-        "--key", "trust/keys/resume-1.key",
-    )  # fmt: skip
+        "clear",
+        output["halt_id"],
+        "--config",
+        "authority.yaml",
+        "--reason",
+        "conformance",
+        "--key",
+        "trust/keys/resume-1.key",
+    )
     refused = await deployment.attempt(*clear)
     expect(refused.status, "one key ended a halt")
     await deployment.succeed(*clear, "--key", "trust/keys/resume-2.key")

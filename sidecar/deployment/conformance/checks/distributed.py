@@ -94,9 +94,15 @@ async def forked_stream(deployment: Deployment) -> str:
         output = await deployment.succeed("evidence", "--config", str(deployment.here.sidecar.file))
         expect(evidence in output, f"epochgate evidence says {output}")
         clear = (
-            "clear", evidence, "--config", "authority.yaml", "--reason", "conformance",
-            "--key", "trust/keys/resume-1.key",
-        )  # fmt: skip
+            "clear",
+            evidence,
+            "--config",
+            "authority.yaml",
+            "--reason",
+            "conformance",
+            "--key",
+            "trust/keys/resume-1.key",
+        )
         refused = await deployment.attempt(*clear)
         expect(refused.status, "one key ended a quarantine")
         await deployment.succeed(*clear, "--key", "trust/keys/resume-2.key")
@@ -174,5 +180,11 @@ def _mark(named: Epoch) -> Mark:
 
 
 CHECKS = (
-    minority, lost_peers, forked_stream, rolled_back, confused_types, two_epochs, diverged_fleet,
-)  # fmt: skip
+    minority,
+    lost_peers,
+    forked_stream,
+    rolled_back,
+    confused_types,
+    two_epochs,
+    diverged_fleet,
+)

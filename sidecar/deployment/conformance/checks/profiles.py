@@ -197,6 +197,14 @@ async def _record(view: View, kind: str, decision_id: str) -> dict[str, Any]:
 
 
 CHECKS = (
-    shipped_profiles, withheld_profile, demanded_nonce, demanded_peers, demanded_witnesses,
-    demanded_ttl, demanded_drain, demanded_cut, demanded_parent, demanded_records,
-)  # fmt: skip
+    shipped_profiles,
+    withheld_profile,
+    demanded_nonce,
+    demanded_peers,
+    demanded_witnesses,
+    demanded_ttl,
+    demanded_drain,
+    demanded_cut,
+    demanded_parent,
+    demanded_records,
+)

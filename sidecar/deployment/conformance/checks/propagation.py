@@ -117,9 +117,17 @@ async def two_regions(deployment: Deployment) -> str:
         urls = [f"--peer={peer.entry['url']}" for peer in (*deployment.peers, *remote)]
         everywhere = ("--trust", "trust/trust.json", *urls, "--reason", "conformance")
         await deployment.succeed(
-            "epoch", "issue", *everywhere, "--policy", "policy.yaml", "--routes", "routes.yaml",
-            "--profile", str(profile), *EPOCH_KEYS,
-        )  # fmt: skip
+            "epoch",
+            "issue",
+            *everywhere,
+            "--policy",
+            "policy.yaml",
+            "--routes",
+            "routes.yaml",
+            "--profile",
+            str(profile),
+            *EPOCH_KEYS,
+        )
         await deployment.wait_until_served(deployment.rogue.newest_epoch())
         for peers, lost, kept in ((remote, there, here), (deployment.peers, here, there)):
             # Without readable peers the authority would stop too, and hide what the sidecar counts.

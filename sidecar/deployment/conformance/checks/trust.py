@@ -70,9 +70,14 @@ async def _halt_revoked(deployment: Deployment) -> None:
     key = redis_keys.halts_key(deployment.rogue.trust.domain)
     before = deployment.peers[0].hash(key)
     await deployment.attempt(
-        "halt", "--config", "authority.yaml", "--reason", "conformance",
-        "--key", "trust/keys/halt-2.key",
-    )  # fmt: skip
+        "halt",
+        "--config",
+        "authority.yaml",
+        "--reason",
+        "conformance",
+        "--key",
+        "trust/keys/halt-2.key",
+    )
     await deployment.view.wait_for_rounds(4, "agreed")
     for gate in deployment.gates:
         answer = await gate.view.ask()

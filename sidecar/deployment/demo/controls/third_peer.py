@@ -77,10 +77,16 @@ class ThirdPeer:
         if real is None or not raw:
             raise OperationError("peer p3 has no epoch to imitate; press Repair everything")
         seq, now = real.epoch.seq + 1, clock.now().wall
-        body = epoch.encode_statement(replace(
-            epoch.parse_unverified(raw), seq=seq, prev_sha256=real.epoch.sha256, issued_at=now,
-            enforcement="observe", reason="forged in the demo",
-        ))  # fmt: skip
+        body = epoch.encode_statement(
+            replace(
+                epoch.parse_unverified(raw),
+                seq=seq,
+                prev_sha256=real.epoch.sha256,
+                issued_at=now,
+                enforcement="observe",
+                reason="forged in the demo",
+            )
+        )
         sha256 = self._forged_sha256 = canonical.digest(body)
         names = [key for key, _ in envelope.parse(raw, epoch.MAX_BYTES).signatures]
         forged = replace(real, issuer=self._issuer, issued_at=now, epoch=Mark(seq, sha256))

@@ -10,9 +10,12 @@ from sidecar.runtime.config.sections import Address
 from sidecar.runtime.host import clock
 
 _NOT_READY = (
-    0, HTTPStatus.TOO_MANY_REQUESTS, HTTPStatus.BAD_GATEWAY, HTTPStatus.SERVICE_UNAVAILABLE,
+    0,
+    HTTPStatus.TOO_MANY_REQUESTS,
+    HTTPStatus.BAD_GATEWAY,
+    HTTPStatus.SERVICE_UNAVAILABLE,
     HTTPStatus.GATEWAY_TIMEOUT,
-)  # fmt: skip
+)
 
 
 class NoAnswerError(Exception):

@@ -18,8 +18,11 @@ from sidecar.deployment.scaffold.probe import Json, member, objects, texts
 KEY_VARIABLE = "LITELLM_MASTER_KEY"  # the proxy reads its key from this variable, too
 
 _FALLBACKS = (
-    "fallbacks", "context_window_fallbacks", "content_policy_fallbacks", "default_fallbacks",
-)  # fmt: skip
+    "fallbacks",
+    "context_window_fallbacks",
+    "content_policy_fallbacks",
+    "default_fallbacks",
+)
 
 
 def ask(inquiry: Inquiry) -> Answer:

@@ -63,9 +63,19 @@ class Http2ClientConnection(StreamOwner):
     """
 
     __slots__ = (
-        "_arrived", "_closed_at", "_connections", "_context", "_counted", "_idle_since",
-        "_is_scheduled", "_new_streams", "_next_second", "_session", "_streams", "_unwritten_bytes",
-    )  # fmt: skip
+        "_arrived",
+        "_closed_at",
+        "_connections",
+        "_context",
+        "_counted",
+        "_idle_since",
+        "_is_scheduled",
+        "_new_streams",
+        "_next_second",
+        "_session",
+        "_streams",
+        "_unwritten_bytes",
+    )
 
     def __init__(
         self,

@@ -104,7 +104,7 @@ class ClientStream(ClientSide):
         "_resume_scheduled",
         "_stream",
         "_unconsumed",
-    )  # fmt: skip
+    )
 
     def __init__(
         self, context: ProxyContext, owner: StreamOwner, stream: Stream, head: Head

@@ -260,7 +260,12 @@ class GrpcExchange(Exchange):
         while self._permits:
             one = self._permits.pop(0)
             self._context.recorder.record_outcome(
-                one.decision_id, RECORDED_OUTCOMES[outcome], reason, now,
-                dur_ns=max(now.boot - one.decided_ns, 0), sent=one.sent, status=status,
+                one.decision_id,
+                RECORDED_OUTCOMES[outcome],
+                reason,
+                now,
+                dur_ns=max(now.boot - one.decided_ns, 0),
+                sent=one.sent,
+                status=status,
                 traffic=self._traffic(),
-            )  # fmt: skip
+            )

@@ -33,9 +33,18 @@ class RequestMessages(RequestBody):
     """
 
     __slots__ = (
-        "_cleared", "_decided", "_earlier", "_messages", "_passed", "_piece", "_scanned",
-        "_sources", "is_held", "names_models", "undecided",
-    )  # fmt: skip
+        "_cleared",
+        "_decided",
+        "_earlier",
+        "_messages",
+        "_passed",
+        "_piece",
+        "_scanned",
+        "_sources",
+        "is_held",
+        "names_models",
+        "undecided",
+    )
 
     def __init__(self, request: ParsedRequest, sources: Sources) -> None:
         super().__init__(request)

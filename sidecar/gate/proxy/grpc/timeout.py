@@ -10,8 +10,13 @@ from sidecar.core.request.head import Header
 NAME: Final = b"grpc-timeout"
 _DIGITS_MAX: Final = 8
 _NS_PER_UNIT: Final = {
-    b"n": 1, b"u": 10**3, b"m": 10**6, b"S": 10**9, b"M": 60 * 10**9, b"H": 3600 * 10**9,
-}  # fmt: skip
+    b"n": 1,
+    b"u": 10**3,
+    b"m": 10**6,
+    b"S": 10**9,
+    b"M": 60 * 10**9,
+    b"H": 3600 * 10**9,
+}
 
 
 def timeout_ns(headers: tuple[Header, ...]) -> int | None:

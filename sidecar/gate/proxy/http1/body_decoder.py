@@ -24,9 +24,14 @@ _TOKEN: Final = rb"[!#$%&'*+\-.^_`|~0-9A-Za-z]+"
 _QUOTED: Final = rb'"(?:[\t\x20!\x23-\x5b\x5d-\x7e\x80-\xff]|\\[\t\x20-\x7e\x80-\xff])*"'
 # RFC 9112 7.1.1. Blanks are permitted around `;` and `=`, and nowhere else.
 SIZE_LINE: Final = re.compile(
-    rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[ \t]*" + _TOKEN
-    + rb"(?:[ \t]*=[ \t]*(?:" + _TOKEN + rb"|" + _QUOTED + rb"))?)*"
-)  # fmt: skip
+    rb"([0-9A-Fa-f]{1,16})(?:[ \t]*;[ \t]*"
+    + _TOKEN
+    + rb"(?:[ \t]*=[ \t]*(?:"
+    + _TOKEN
+    + rb"|"
+    + _QUOTED
+    + rb"))?)*"
+)
 LENIENT_SIZE_LINE: Final = re.compile(rb"([0-9A-Fa-f]{1,16})[ \t]*(?:;[\t\x20-\x7e\x80-\xff]*)?")
 TRAILER_LINE: Final = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z]+):[\t\x20-\x7e\x80-\xff]*")
 FRAMING_TRAILERS: Final = frozenset({b"content-length", b"transfer-encoding"})
@@ -147,8 +152,15 @@ class ChunkedDecoder(BodyDecoder):
     """Decodes a chunked body."""
 
     __slots__ = (
-        "_extensions", "_left", "_limits", "_line", "_size", "_size_line", "_state", "_trailers",
-    )  # fmt: skip
+        "_extensions",
+        "_left",
+        "_limits",
+        "_line",
+        "_size",
+        "_size_line",
+        "_state",
+        "_trailers",
+    )
 
     def __init__(self, limits: BodyLimits, size_line: re.Pattern[bytes] = SIZE_LINE) -> None:
         self._limits = limits

@@ -15,16 +15,45 @@ from sidecar.gate.proxy.http1 import header_names
 from sidecar.gate.proxy.http1.header_names import Names
 
 # These describe the client, the server or the format, and have few values.
-HARMLESS: Final = frozenset({
-    b"accept", b"accept-encoding", b"accept-language", b"access-control-allow-origin",
-    b"anthropic-version", b"cache-control", b"connection", b"content-encoding", b"content-type",
-    b"expect", b"grpc-accept-encoding", b"grpc-encoding", b"grpc-status", b"host", b"keep-alive",
-    b"sec-fetch-mode", b"server", b"te", b"transfer-encoding", b"user-agent", b"vary",
-    b"x-accel-buffering", b"x-content-type-options", b"x-forwarded-port", b"x-forwarded-proto",
-    b"x-stainless-arch", b"x-stainless-async", b"x-stainless-lang", b"x-stainless-os",
-    b"x-stainless-package-version", b"x-stainless-read-timeout", b"x-stainless-retry-count",
-    b"x-stainless-runtime", b"x-stainless-runtime-version", b"x-stainless-timeout",
-})  # fmt: skip
+HARMLESS: Final = frozenset(
+    {
+        b"accept",
+        b"accept-encoding",
+        b"accept-language",
+        b"access-control-allow-origin",
+        b"anthropic-version",
+        b"cache-control",
+        b"connection",
+        b"content-encoding",
+        b"content-type",
+        b"expect",
+        b"grpc-accept-encoding",
+        b"grpc-encoding",
+        b"grpc-status",
+        b"host",
+        b"keep-alive",
+        b"sec-fetch-mode",
+        b"server",
+        b"te",
+        b"transfer-encoding",
+        b"user-agent",
+        b"vary",
+        b"x-accel-buffering",
+        b"x-content-type-options",
+        b"x-forwarded-port",
+        b"x-forwarded-proto",
+        b"x-stainless-arch",
+        b"x-stainless-async",
+        b"x-stainless-lang",
+        b"x-stainless-os",
+        b"x-stainless-package-version",
+        b"x-stainless-read-timeout",
+        b"x-stainless-retry-count",
+        b"x-stainless-runtime",
+        b"x-stainless-runtime-version",
+        b"x-stainless-timeout",
+    }
+)
 VALUES_MAX: Final = 16  # kept lines of one name
 LINE_BYTES_MAX: Final = 256  # of a kept line
 # After so many lines have found no room, the cache starts anew, because clients change over time.

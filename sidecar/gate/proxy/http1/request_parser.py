@@ -268,9 +268,16 @@ class RequestParser(Collector):
         try:
             check_line(method, target, len(lines) - 3, limits)
             request = build_request(
-                data, method, target, 1, usual.plain, usual.removed, usual.by_kind, limits,
+                data,
+                method,
+                target,
+                1,
+                usual.plain,
+                usual.removed,
+                usual.by_kind,
+                limits,
                 is_open=False,
-            )  # fmt: skip
+            )
         except ProtocolError:
             return None  # llhttp may find another fault first
         request.serialized = usual.serialized(request.head.headers)

@@ -230,9 +230,15 @@ def build_response(
     events = _is_events(by_kind) and not bodiless
     idle_s = _idle_s(by_kind[header_names.KEEP_ALIVE]) if by_kind[header_names.KEEP_ALIVE] else None
     return ResponseHead(
-        status, tuple(plain), length, chunked=chunked, keep_alive=keep_alive, bodiless=bodiless,
-        events=events, idle_s=idle_s,
-    )  # fmt: skip
+        status,
+        tuple(plain),
+        length,
+        chunked=chunked,
+        keep_alive=keep_alive,
+        bodiless=bodiless,
+        events=events,
+        idle_s=idle_s,
+    )
 
 
 def _framing(by_kind: ByKind, minor: int) -> tuple[int | None, bool]:

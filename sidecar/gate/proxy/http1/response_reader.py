@@ -28,8 +28,16 @@ class ResponseReader:
     """
 
     __slots__ = (
-        "_accept", "_body", "_limits", "_method", "_parser", "_raw", "done", "has_surplus", "head",
-    )  # fmt: skip
+        "_accept",
+        "_body",
+        "_limits",
+        "_method",
+        "_parser",
+        "_raw",
+        "done",
+        "has_surplus",
+        "head",
+    )
 
     def __init__(self, parser: ResponseParser, limits: BodyLimits) -> None:
         self._parser = parser

@@ -123,9 +123,21 @@ class Head:
     """
 
     __slots__ = (
-        "authority", "by_kind", "has_control", "is_grpc", "is_too_large", "length", "method",
-        "plain", "removed", "scheme", "shape", "size", "status", "target",
-    )  # fmt: skip
+        "authority",
+        "by_kind",
+        "has_control",
+        "is_grpc",
+        "is_too_large",
+        "length",
+        "method",
+        "plain",
+        "removed",
+        "scheme",
+        "shape",
+        "size",
+        "status",
+        "target",
+    )
 
     def __init__(self, fields: list[Field], *, is_too_large: bool = False) -> None:
         self.method = self.scheme = self.target = self.authority = b""

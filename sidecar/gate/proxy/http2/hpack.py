@@ -128,9 +128,18 @@ class Decoder:
     """
 
     __slots__ = (
-        "_at", "_capacity", "_has_changed", "_kept", "_may_keep", "_names", "_size", "_static",
-        "_table", "list_bytes", "memory_bytes",
-    )  # fmt: skip
+        "_at",
+        "_capacity",
+        "_has_changed",
+        "_kept",
+        "_may_keep",
+        "_names",
+        "_size",
+        "_static",
+        "_table",
+        "list_bytes",
+        "memory_bytes",
+    )
 
     def __init__(self, limits: Limits, *, reads_requests: bool) -> None:
         names, static = _shared_tables(limits.field_name_bytes, reads_requests=reads_requests)

@@ -43,9 +43,14 @@ class MemoryBudget:
     """
 
     __slots__ = (
-        "_is_due", "_is_enforcing", "call_soon", "holders", "max_bytes", "promised_bytes",
+        "_is_due",
+        "_is_enforcing",
+        "call_soon",
+        "holders",
+        "max_bytes",
+        "promised_bytes",
         "used_bytes",
-    )  # fmt: skip
+    )
 
     def __init__(self, max_bytes: int) -> None:
         self.max_bytes = max_bytes

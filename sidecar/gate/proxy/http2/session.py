@@ -95,11 +95,29 @@ class Session(Multiplexer):
     """
 
     __slots__ = (
-        "_arrived", "_block", "_block_flags", "_block_id", "_data_ends", "_data_id", "_data_left",
-        "_decoder", "_drain_ticks", "_final_id", "_last_id", "_max_streams", "_may_resume",
-        "_needs_preface", "_new_streams", "_owner", "_peer_streams", "_rest", "failure",
-        "has_settings", "is_ending", "on_evicted",
-    )  # fmt: skip
+        "_arrived",
+        "_block",
+        "_block_flags",
+        "_block_id",
+        "_data_ends",
+        "_data_id",
+        "_data_left",
+        "_decoder",
+        "_drain_ticks",
+        "_final_id",
+        "_last_id",
+        "_max_streams",
+        "_may_resume",
+        "_needs_preface",
+        "_new_streams",
+        "_owner",
+        "_peer_streams",
+        "_rest",
+        "failure",
+        "has_settings",
+        "is_ending",
+        "on_evicted",
+    )
 
     def __init__(self, owner: Owner | None, limits: Limits, budget: MemoryBudget) -> None:
         super().__init__(limits.streams, budget, PREFACE if owner is None else b"")

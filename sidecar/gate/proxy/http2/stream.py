@@ -91,10 +91,24 @@ class Stream:
     """
 
     __slots__ = (
-        "_offset", "asks_for_head", "consumed", "ends", "has_head", "has_received_all",
-        "has_sent_all", "held", "id", "length_left", "listener", "memory_bytes", "send_window",
-        "session", "trailers", "waiting", "waiting_bytes",
-    )  # fmt: skip
+        "_offset",
+        "asks_for_head",
+        "consumed",
+        "ends",
+        "has_head",
+        "has_received_all",
+        "has_sent_all",
+        "held",
+        "id",
+        "length_left",
+        "listener",
+        "memory_bytes",
+        "send_window",
+        "session",
+        "trailers",
+        "waiting",
+        "waiting_bytes",
+    )
 
     def __init__(
         self, session: "Multiplexer", stream_id: int, listener: Listener, memory_bytes: int
@@ -278,11 +292,28 @@ class Multiplexer(Holder):
     """
 
     __slots__ = (
-        "_budget", "_output", "_promised_bytes", "_resets_max", "_table_update", "_taken_bytes",
-        "first_send_window", "floods", "frame_bytes", "has_failed", "held_bytes", "input_bytes",
-        "is_paused", "receive_window", "recent_bytes", "resets", "send_window", "stalled",
-        "stream_bytes", "streams", "unread_bytes",
-    )  # fmt: skip
+        "_budget",
+        "_output",
+        "_promised_bytes",
+        "_resets_max",
+        "_table_update",
+        "_taken_bytes",
+        "first_send_window",
+        "floods",
+        "frame_bytes",
+        "has_failed",
+        "held_bytes",
+        "input_bytes",
+        "is_paused",
+        "receive_window",
+        "recent_bytes",
+        "resets",
+        "send_window",
+        "stalled",
+        "stream_bytes",
+        "streams",
+        "unread_bytes",
+    )
 
     def __init__(self, max_streams: int, budget: MemoryBudget, first_output: bytes) -> None:
         super().__init__()

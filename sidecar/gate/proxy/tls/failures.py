@@ -13,9 +13,13 @@ CLOSED_BY_UPSTREAM = (
 _NO_TLS = "the upstream does not speak TLS on this port; check upstreamTls.ports"
 _NEEDS_CERTIFICATE = "the upstream requires a client certificate; set upstreamTls.certFile"
 _REFUSED_CERTIFICATES = (
-    "ALERT_UNKNOWN_CA", "ALERT_BAD_CERTIFICATE", "ALERT_CERTIFICATE_UNKNOWN",
-    "ALERT_CERTIFICATE_EXPIRED", "ALERT_UNSUPPORTED_CERTIFICATE", "ALERT_DECRYPT_ERROR",
-)  # fmt: skip
+    "ALERT_UNKNOWN_CA",
+    "ALERT_BAD_CERTIFICATE",
+    "ALERT_CERTIFICATE_UNKNOWN",
+    "ALERT_CERTIFICATE_EXPIRED",
+    "ALERT_UNSUPPORTED_CERTIFICATE",
+    "ALERT_DECRYPT_ERROR",
+)
 # By the end of OpenSSL's name for the error.
 _OF_CLIENT = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": "the client sent no certificate",

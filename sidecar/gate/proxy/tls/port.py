@@ -48,9 +48,14 @@ class TlsPort(HandshakeOwner):
     """
 
     def __init__(
-        self, settings: ServerTls, timeouts: Timeouts, connections: Connections[Any],
-        make_connection: Callable[[], asyncio.Protocol], on_failure: OnFailure, clock: Clock,
-    ) -> None:  # fmt: skip
+        self,
+        settings: ServerTls,
+        timeouts: Timeouts,
+        connections: Connections[Any],
+        make_connection: Callable[[], asyncio.Protocol],
+        on_failure: OnFailure,
+        clock: Clock,
+    ) -> None:
         self.clock = clock
         self.queue = HandshakeQueue(clock)
         self._tls = RenewedTls(settings)

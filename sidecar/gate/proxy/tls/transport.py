@@ -40,10 +40,14 @@ class TlsTransport(asyncio.Protocol):
     """
 
     def __init__(
-        self, raw: Any, tls: TlsFilter, caller: str, protocol: Any,
+        self,
+        raw: Any,
+        tls: TlsFilter,
+        caller: str,
+        protocol: Any,
         on_damaged: Callable[["TlsTransport", ssl.SSLError | None], None],
         on_closed: Callable[["TlsTransport"], None],
-    ) -> None:  # fmt: skip
+    ) -> None:
         self._on_damaged = on_damaged
         self._on_closed = on_closed
         self._raw = raw

@@ -25,9 +25,17 @@ class PlainAttempt:
     """
 
     __slots__ = (
-        "_awaited", "_is_cancelled", "_is_done", "_loop", "_must_interrupt", "_on_result",
-        "_running", "_steps", "_timer", "_upstream",
-    )  # fmt: skip
+        "_awaited",
+        "_is_cancelled",
+        "_is_done",
+        "_loop",
+        "_must_interrupt",
+        "_on_result",
+        "_running",
+        "_steps",
+        "_timer",
+        "_upstream",
+    )
 
     def __init__(
         self,

@@ -68,10 +68,24 @@ class UpstreamConnection(ServiceSide):
     """A connection to an upstream, and its asyncio protocol."""
 
     __slots__ = (
-        "_backlog_bytes", "_busy", "_exchange", "_has_body", "_idle_since", "_is_chunked",
-        "_is_counted", "_is_delivering", "_keep_alive", "_owner", "_poll", "_pool", "_prepared",
-        "_reader", "_response_paused", "_socket", "_transport",
-    )  # fmt: skip
+        "_backlog_bytes",
+        "_busy",
+        "_exchange",
+        "_has_body",
+        "_idle_since",
+        "_is_chunked",
+        "_is_counted",
+        "_is_delivering",
+        "_keep_alive",
+        "_owner",
+        "_poll",
+        "_pool",
+        "_prepared",
+        "_reader",
+        "_response_paused",
+        "_socket",
+        "_transport",
+    )
 
     def __init__(
         self, address: Address, pool: OwningPool, keep_alive: KeepAlive, reader: ResponseReader

@@ -55,9 +55,21 @@ class Wire:
     """
 
     __slots__ = (
-        "_fd", "_is_clean", "_is_open", "_socket", "_unsent", "_user", "_watched_fd",
-        "is_closed", "is_full", "opened", "problem", "tls", "transport", "written_bytes",
-    )  # fmt: skip
+        "_fd",
+        "_is_clean",
+        "_is_open",
+        "_socket",
+        "_unsent",
+        "_user",
+        "_watched_fd",
+        "is_closed",
+        "is_full",
+        "opened",
+        "problem",
+        "tls",
+        "transport",
+        "written_bytes",
+    )
 
     def __init__(self, user: WireUser, tls: TlsFilter | None) -> None:
         self._user = user

@@ -40,10 +40,26 @@ class Http2Connection(Carrier):
     """
 
     __slots__ = (
-        "_arrived", "_context", "_due", "_failure", "_has_orphan", "_heads_in_output",
-        "_heads_in_wire", "_idle_since", "_in_output", "_in_wire", "_is_scheduled", "_next_second",
-        "_orphan_position", "_session", "_sides", "_unopened", "_wire", "is_closed", "ready",
-    )  # fmt: skip
+        "_arrived",
+        "_context",
+        "_due",
+        "_failure",
+        "_has_orphan",
+        "_heads_in_output",
+        "_heads_in_wire",
+        "_idle_since",
+        "_in_output",
+        "_in_wire",
+        "_is_scheduled",
+        "_next_second",
+        "_orphan_position",
+        "_session",
+        "_sides",
+        "_unopened",
+        "_wire",
+        "is_closed",
+        "ready",
+    )
 
     def __init__(self, context: ProxyContext, address: Address, *, is_exempt: bool) -> None:
         super().__init__(address, context.limits, is_exempt=is_exempt)

@@ -65,10 +65,26 @@ class ServiceStream(ServiceSide):
     """
 
     __slots__ = (
-        "_block", "_carrier", "_ends", "_exchange", "_has_end", "_head", "_interims", "_is_held",
-        "_is_paused", "_is_refused", "_method", "_owner", "_payload", "_problem", "_received",
-        "_trailers", "_unconsumed", "position", "stream",
-    )  # fmt: skip
+        "_block",
+        "_carrier",
+        "_ends",
+        "_exchange",
+        "_has_end",
+        "_head",
+        "_interims",
+        "_is_held",
+        "_is_paused",
+        "_is_refused",
+        "_method",
+        "_owner",
+        "_payload",
+        "_problem",
+        "_received",
+        "_trailers",
+        "_unconsumed",
+        "position",
+        "stream",
+    )
 
     def __init__(self, carrier: Carrier) -> None:
         super().__init__(carrier.address)

@@ -18,25 +18,55 @@ from sidecar.policy.replay.access_log.entry import ABSENT, Entry
 
 DEPTH_MAX = 4
 
-_METHOD = ("method", "requestmethod", "httpmethod", "httprequestmethod", "reqmethod", "verb",
-           "httprequestrequestmethod")  # fmt: skip
+_METHOD = (
+    "method",
+    "requestmethod",
+    "httpmethod",
+    "httprequestmethod",
+    "reqmethod",
+    "verb",
+    "httprequestrequestmethod",
+)
 _REQUEST_LINE = ("request", "requestline")
-_TARGET = ("requesturi", "httptarget", "urloriginal", "urlfull", "httpurl", "requesturl", "requrl",
-           "httprequestrequesturl", "url")  # fmt: skip
+_TARGET = (
+    "requesturi",
+    "httptarget",
+    "urloriginal",
+    "urlfull",
+    "httpurl",
+    "requesturl",
+    "requrl",
+    "httprequestrequesturl",
+    "url",
+)
 _PATH = ("path", "uri", "urlpath", "requestpath", "httppath", "reqpath")
 _QUERY = ("query", "querystring", "args", "urlquery", "requestquery")
 # Envoy and Traefik write these fields, and both keep the query in the path.
 _PATH_HAS_QUERY = ("responseflags", "downstreamstatus")
-_STATUS = ("status", "statuscode", "responsecode", "responsestatus", "httpstatus", "httpstatuscode",
-           "httpresponsestatuscode", "resstatuscode", "downstreamstatus",
-           "httprequeststatus")  # fmt: skip
+_STATUS = (
+    "status",
+    "statuscode",
+    "responsecode",
+    "responsestatus",
+    "httpstatus",
+    "httpstatuscode",
+    "httpresponsestatuscode",
+    "resstatuscode",
+    "downstreamstatus",
+    "httprequeststatus",
+)
 _TIME = ("time", "timestamp", "ts", "starttime", "timeiso8601", "timelocal", "msec", "startutc")
 _WRAPPED = ("log", "message", "msg", "textpayload", "body", "line")
 # `host` is left out: log collectors use it for the machine, and nginx for a value with a default.
 _HEADER_FIELDS = {
-    "authority": "host", "httphost": "host", "requesthost": "host", "useragent": "user-agent",
-    "httpuseragent": "user-agent", "referer": "referer", "httpreferer": "referer",
-}  # fmt: skip
+    "authority": "host",
+    "httphost": "host",
+    "requesthost": "host",
+    "useragent": "user-agent",
+    "httpuseragent": "user-agent",
+    "referer": "referer",
+    "httpreferer": "referer",
+}
 # `http_x_tenant` of nginx, `x_tenant` of Envoy, `request_X-Tenant` of Traefik, and maps of headers.
 _HEADER = re.compile(
     r"(?:http_|request_)?(x[_-][a-z0-9_-]+)|(?:(?:request|req)[._])?headers\.([a-z0-9_-]+)"

@@ -26,9 +26,12 @@ _OWN_FILE, _SHARED_FILE = "token", "log-store"
 
 
 def apply(
-    server: PeerAddress | Sink, settings: Mapping[str, Any], environment: Mapping[str, str],
-    *, files: bool,
-) -> PeerAddress | Sink:  # fmt: skip
+    server: PeerAddress | Sink,
+    settings: Mapping[str, Any],
+    environment: Mapping[str, str],
+    *,
+    files: bool,
+) -> PeerAddress | Sink:
     """Return a peer or sink with the password or token of the service, if the pod has it.
 
     Args:

@@ -47,7 +47,7 @@ PLANTED_IN_ROUNDS = (
          "last.raw = found[1] + b' '; beat = self._verifier._beats[last.raw] = found[0]"),
     ], "B1", STEADY),
     Planted("short_beat_of_other_content", "An authority puts a wrong field into short beats.", [
-        (short_beat.encode, "fleet.expected, fleet.diverged", "fleet.expected, fleet.size"),
+        (short_beat.encode, "fleet.diverged", "fleet.size"),
     ], "B2", STEADY),
     Planted("whole_beat_never_read_again", "A short beat that was left behind hides whole ones.", [
         (BeatForms.keys_to_read, "is_steady and last.has_short", "last.has_short"),
