@@ -15,6 +15,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 import aiohttp
+from aiohttp.connector import Connection
 
 from sidecar.core.request import parent_decision
 from sidecar.deployment.conformance.check import expect, settle
@@ -100,11 +101,26 @@ class View:
     @contextlib.asynccontextmanager
     async def connected(self) -> AsyncIterator[None]:
         """Let checks send requests during the block."""
+        transports: set[asyncio.Transport] = set()
+
+        class TrackedResponse(aiohttp.ClientResponse):
+            async def start(self, connection: Connection) -> aiohttp.ClientResponse:
+                if connection.transport is not None:
+                    transports.add(connection.transport)
+                return await super().start(connection)
+
         timeout = aiohttp.ClientTimeout(total=REQUEST_S)
+        session = aiohttp.ClientSession(timeout=timeout, response_class=TrackedResponse)
         try:
-            async with aiohttp.ClientSession(timeout=timeout) as self.session:
+            async with session as self.session:
                 yield
         finally:
+            # After `Connection: close`, aiohttp forgets a connection whose TLS shutdown still waits
+            # for the sidecar. Its socket would outlive the event loop of the check.
+            for transport in transports:
+                # Python 3.11.2 raises this error for a TLS connection that has ended already.
+                with contextlib.suppress(AttributeError):
+                    transport.abort()
             while self._http2_clients:
                 self._http2_clients.popitem()[1].close()
 

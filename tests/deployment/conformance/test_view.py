@@ -1,6 +1,10 @@
 """The sidecar to inspect: the options that name it, and what is read from it."""
 
+import asyncio
 import json
+import socket
+import ssl
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -15,7 +19,10 @@ from sidecar.deployment.conformance.view import (
     unmet_validations,
     verdict,
 )
+from sidecar.deployment.local_fleet.transport import Transport
 from sidecar.terminal import CliError
+from tests.support.tls import Authority
+from tests.support.valkey import HOST
 
 STATE = {
     "validations": [
@@ -95,3 +102,26 @@ def test_contradictory_options_are_refused(
 ) -> None:
     with pytest.raises(CliError):
         target.find_view(*said)
+
+
+async def test_no_socket_stays_open_if_the_sidecar_does_not_finish_the_tls_shutdown(tmp_path):
+    ca, context = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*ca.issue("sidecar"))
+
+    def answer(listener):
+        with context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+            connection.recv(4096)
+            connection.sendall(b"HTTP/1.1 405 No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+            plain = socket.socket(fileno=connection.detach())
+        with plain, suppress(ConnectionResetError):
+            plain.settimeout(10)  # shorter than the 30 s for which asyncio waits for a shutdown
+            while plain.recv(4096):
+                pass
+
+    with socket.create_server((HOST, 0)) as listener:
+        view = View(f"https://{HOST}:{listener.getsockname()[1]}", "")
+        view.transport, view.trusted = Transport.HTTP1_TLS, ca.file
+        has_closed = asyncio.get_running_loop().run_in_executor(None, answer, listener)
+        async with view.connected():
+            assert (await view.ask("TRACE")).status == 405
+        await has_closed
