@@ -8,7 +8,7 @@ import contextlib
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -43,12 +43,6 @@ def regressions(result: Comparison) -> set[str]:
         for name, limit in limits.items()
         if rows[name].added.value > limit and rows[name].added.low > 0
     }
-
-
-def confirmed(measure: Callable[[], Comparison]) -> set[str]:
-    """Return the regressions that two runs agree on. The second runs only if it is needed."""
-    first = regressions(measure())
-    return first and first & regressions(measure())
 
 
 def git(*arguments: str) -> bytes:
@@ -121,8 +115,8 @@ def main(base: str | None) -> None:
     print(f"DIRECT is the gate of {base}, and GATED is the gate of the working tree.", flush=True)
     with tempfile.TemporaryDirectory() as before:
         subprocess.run(["tar", "-x", "-C", before], input=packed, check=True)
-        if slower := confirmed(partial(measure, Path(before), ROOT)):
-            raise click.ClickException(f"worse in two runs: {'; '.join(sorted(slower))}")
+        if slower := regressions(measure(Path(before), ROOT)):
+            raise click.ClickException(f"worse than at {base}: {'; '.join(sorted(slower))}")
     print("No figure is worse by more than its limit.")
 
 

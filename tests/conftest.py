@@ -2,7 +2,9 @@
 
 import gc
 import os
+import shlex
 import signal
+import sys
 from collections import Counter
 from collections.abc import AsyncIterator, Callable, Generator, Iterator
 from pathlib import Path
@@ -11,9 +13,9 @@ import aiohttp
 import pytest
 from hypothesis import HealthCheck, settings
 
-from tests.support.valkey import ValkeyServer
+from tests.support.valkey import ValkeyServer, three_peers
 from tests.system.integration.forks import Forks
-from tests.system.integration.harness import Hand, Service, Sidecar, World
+from tests.system.integration.harness import TTL_MS, Hand, Service, Sidecar, World
 
 ValkeyMaker = Callable[..., ValkeyServer]
 
@@ -23,11 +25,29 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Property tests draw the same examples in each run, and do not fail because the machine is slow.
-# `--hypothesis-profile default` draws new examples.
+# `--hypothesis-seed N` draws other examples.
 settings.register_profile(
-    "seeded", derandomize=True, deadline=None, suppress_health_check=[HealthCheck.too_slow]
+    "given seed", derandomize=False, deadline=None, suppress_health_check=[HealthCheck.too_slow]
 )
+settings.register_profile("seeded", settings.get_profile("given seed"), derandomize=True)
 settings.load_profile("seeded")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    if config.getoption("hypothesis_seed") is not None:
+        settings.load_profile("given seed")
+
+
+def pytest_terminal_summary(
+    terminalreporter: pytest.TerminalReporter, config: pytest.Config
+) -> None:
+    """Print the command that runs each failed test by itself."""
+    reports = [one for word in ("failed", "error") for one in terminalreporter.getreports(word)]
+    seed = config.getoption("hypothesis_seed")
+    options = [] if seed is None else [f"--hypothesis-seed={seed}"]
+    for test in sorted({report.nodeid for report in reports}):
+        command = shlex.join([sys.executable, "-m", "pytest", *options, test])
+        terminalreporter.line(f"again: cd {shlex.quote(str(config.rootpath))} && {command}")
 
 
 def pytest_collectstart(collector: pytest.Collector) -> None:
@@ -92,11 +112,8 @@ def valkeys(make_valkey: ValkeyMaker) -> tuple[ValkeyServer, ValkeyServer, Valke
 @pytest.fixture(scope="session")
 def shared_valkeys(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[ValkeyServer, ...]]:
     """Run three servers for the whole session, because starting them takes a second."""
-    folder = tmp_path_factory.mktemp("peers")
-    servers = tuple(ValkeyServer(folder / str(index)).start() for index in range(3))
-    yield servers
-    for server in servers:
-        server.stop()
+    with three_peers(tmp_path_factory.mktemp("peers")) as servers:
+        yield servers
 
 
 @pytest.fixture
@@ -135,11 +152,13 @@ async def world(
 
     `@pytest.mark.sidecar(...)` and `@pytest.mark.trust(...)` change its configuration and trust
     document. The sidecar is a fork; with `@pytest.mark.fresh`, it is a new interpreter.
+    Its leases last a minute; with `@pytest.mark.short_lease`, they last `TTL_MS`.
 
     After each test, the sidecar is ended, and every request that reached the upstream must have its
     permit record, and vice versa.
     """
-    hand = Hand(peers, **_marked(request, "trust"))
+    short = {"ttl_ms": TTL_MS} if request.node.get_closest_marker("short_lease") else {}
+    hand = Hand(peers, **short | _marked(request, "trust"))
     sidecar = Sidecar(tmp_path / "sidecar", hand, **_marked(request, "sidecar"))
     sidecar.forks = None if request.node.get_closest_marker("fresh") else forks
     async with aiohttp.ClientSession() as session:

@@ -35,7 +35,9 @@ class Authority:
                 {"id": f"p{index}", "url": f"redis://{HOST}:{valkey.port}/0"}
                 for index, valkey in enumerate(hand.valkeys, start=1)
             ],
-            "beat": {"ttl": f"{TTL_MS}ms", "interval": "100ms", "publish": "50ms"},
+            "beat": {
+                "ttl": f"{hand.ttl_ms}ms", "interval": "100ms", "publish": "50ms",
+            },
             "listen": {"status": f"{HOST}:0"}, **changes,
         }  # fmt: skip
         document = {
@@ -105,6 +107,7 @@ def authorities(world: World, tmp_path: Path) -> Iterator[tuple[Authority, Autho
 
 
 @pytest.mark.campaign
+@pytest.mark.short_lease
 async def test_one_replica_of_two_keeps_the_gate_open(
     world: World, authorities: tuple[Authority, Authority]
 ) -> None:
@@ -122,9 +125,7 @@ async def test_one_replica_of_two_keeps_the_gate_open(
     answers = Counter[tuple[int, str]]()
     while asyncio.get_running_loop().time() < ends:
         answers[(await world.ask())[:2]] += 1
-    # A machine that is busy elsewhere may let a lease lapse; nothing but that may have closed it.
-    assert set(answers) <= {(200, ""), (503, "EG102")}
-    await world.until(200)  # no beat of the first is alive any more
+    assert set(answers) == {(200, "")}
     authorities[1].end(signal.SIGKILL)
     await world.until(503, "EG102")
 

@@ -14,7 +14,7 @@ from tests.console.browser import PAGES, sideways_overflow, visit, wait_until_dr
 from tests.console.fleet import SHORT_LEASES
 from tests.console.screenshots import resize
 
-pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 TITLES = {
     "governance": "Governance", "health": "Health",

@@ -3,7 +3,6 @@
 import asyncio
 import json
 import re
-import socket
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -17,19 +16,22 @@ from sidecar.terminal import CliError
 from tests.gate.ext_authz.adapters import answering
 from tests.gate.proxy.test_nginx import NGINX
 from tests.gate.proxy.world import WAIT_S
+from tests.support.valkey import free_port
+from tests.support.waiting import until
 
 EXAMPLE = Path(__file__).parents[2] / "deploy/proxies/nginx/nginx.conf"
 needs_nginx = pytest.mark.skipif(not Path(NGINX).exists(), reason="needs nginx")
 
 
+@pytest.fixture(autouse=True)
+def _patient_probe(monkeypatch):
+    """The gate runs in this process, so it cannot answer while this process waits for a core."""
+    monkeypatch.setattr(denial_probe, "TIMEOUT_S", WAIT_S)
+
+
 async def findings(port):
     url = denial_probe.parse_url(f"http://127.0.0.1:{port}/v1/chat")
     return await asyncio.to_thread(lambda: list(denial_probe.denials(url)))
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as sock:
-        return sock.getsockname()[1]
 
 
 @pytest.fixture
@@ -60,9 +62,7 @@ async def nginx(folder, servers, model_port, remove):
         "-g", "daemon off; master_process off;",
     )  # fmt: skip
     try:
-        async with asyncio.timeout(WAIT_S):
-            while not (folder / "nginx.pid").exists():
-                await asyncio.sleep(0.01)
+        await until((folder / "nginx.pid").exists, "nginx listens")
         yield port
     finally:
         process.terminate()

@@ -2,9 +2,12 @@
 
 import asyncio
 
+import pytest
+
 from tests.system.integration.harness import HOST, LIMIT_S, World
 
 
+@pytest.mark.short_lease
 async def test_state_changes_are_logged_and_recorded_once(world: World) -> None:
     await world.open()
     await world.hand.stop()

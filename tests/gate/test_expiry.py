@@ -9,8 +9,9 @@ from sidecar.cli.status import status
 from sidecar.core.peers import redis_keys
 from sidecar.runtime.host import clock
 from tests.authority.test_run import Authority
-from tests.runtime.process.test_signals import both, group, until
+from tests.runtime.process.test_signals import both, group
 from tests.support.builders import DAY_MS
+from tests.support.waiting import until
 from tests.system.integration.harness import HOST
 
 

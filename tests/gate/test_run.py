@@ -13,6 +13,7 @@ from tests.support import builders
 from tests.system.integration.harness import World
 
 
+@pytest.mark.short_lease
 async def test_exempt_targets_pass_while_contained_and_across_a_restart(world: World) -> None:
     """Otherwise, Kubernetes would restart GPU pods when the authority is down."""
     await world.open()
@@ -75,6 +76,7 @@ async def test_a_trust_document_older_than_the_marks_keeps_the_gate_closed(
     assert (await world.ask())[:2] == (503, "EG607")
 
 
+@pytest.mark.short_lease
 async def test_a_running_stream_is_cut_at_the_deadline_with_an_error_event(world: World) -> None:
     await world.open()
     body = {"model": "m", "stream": True, "max_tokens": 1000}

@@ -1,7 +1,7 @@
 """Programs from conda-forge that tests run: Kubernetes, Helm, proxies, image tools and others.
 
 `python -m tests.support.programs` installs them with micromamba in the user's cache folder, or in
-the folder that EG_TEST_PROGRAMS names. `make programs` and `.ci/run` do that. On Debian, it also
+the folder that EG_TEST_PROGRAMS names. `make programs` does that. On Debian, it also
 unpacks there what a node of Kubernetes and a host with Docker need besides, without installing it.
 """
 
@@ -71,7 +71,7 @@ def require(name, path=None):
     """Return the path of a program, or skip the test. In CI, a missing program is a failure."""
     if found := shutil.which(name, path=path or search_path()):
         return found
-    message = f"{name} is not installed; see `make programs` and .ci/run"
+    message = f"{name} is not installed; see `make programs` and .ci/install"
     if os.environ.get("EG_TEST_REQUIRE_PROGRAMS"):
         pytest.fail(message)
     return pytest.skip(message, allow_module_level=True)

@@ -9,7 +9,8 @@ import signal
 import socket
 import subprocess
 import time
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import redis
@@ -137,3 +138,14 @@ class ValkeyServer:
 def _end(process: subprocess.Popen[bytes]) -> None:
     process.kill()  # ends a stopped process as well
     process.wait()
+
+
+@contextmanager
+def three_peers(folder: Path) -> Iterator[tuple[ValkeyServer, ...]]:
+    """Run three empty servers during the block."""
+    with ExitStack() as stack:
+        servers = tuple(ValkeyServer(folder / f"peer-{index}") for index in range(3))
+        for server in servers:
+            stack.callback(server.stop)
+            server.start()
+        yield servers

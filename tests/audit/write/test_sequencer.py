@@ -29,6 +29,7 @@ from tests.audit.journals import DENIAL, HEAD, KEY, ORIGIN, SIGNER
 from tests.support import builders, descriptors, mounted
 from tests.support.builders import now
 from tests.support.compiled import COMPILED, WHY
+from tests.support.waiting import until
 
 
 class Clock:
@@ -73,12 +74,6 @@ async def running(sequence: Sequencer) -> AsyncIterator[None]:
             yield
         finally:
             sequence.stop()
-
-
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
-        while not holds():
-            await asyncio.sleep(0.001)
 
 
 async def test_records_are_signed_by_a_checkpoint_over_their_tree(

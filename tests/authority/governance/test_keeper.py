@@ -21,6 +21,7 @@ from sidecar.core.peers import redis_keys
 from sidecar.runtime.sync.redis_client import Peer
 from sidecar.runtime.telemetry import logs
 from tests.support import builders
+from tests.support.waiting import until
 from tests.system.integration.harness import LIMIT_S
 
 pytestmark = pytest.mark.redis
@@ -80,12 +81,6 @@ async def running(state, servers, announced=None, *, follows=False):
         finally:
             following.cancel()
             await process.keeper.finish()
-
-
-async def until(condition):
-    async with asyncio.timeout(LIMIT_S):
-        while not condition():
-            await asyncio.sleep(0.02)
 
 
 def log_in(state, key=KEY):

@@ -18,7 +18,7 @@ from tests.campaigns.chaos.figures import figures
 from tests.campaigns.chaos.run import Result
 from tests.campaigns.chaos.schedule import Options, Step, draw
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 SECONDS = 11.0  # about 4 s of faults
 AUTHORITIES = ("a1", "a2")

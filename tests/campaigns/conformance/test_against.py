@@ -12,7 +12,7 @@ from sidecar.core.log.record import TEST_ANNOTATION
 from sidecar.deployment.conformance.checks import all_checks, read_only
 from sidecar.explain import requirement_results
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 
 @pytest.fixture(autouse=True)

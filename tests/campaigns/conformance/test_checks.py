@@ -12,7 +12,7 @@ from sidecar.deployment.conformance.demands import in_force, put_profile
 from sidecar.deployment.conformance.region import second_region
 from sidecar.deployment.local_fleet.processes import listens, paused
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 
 @pytest.mark.parametrize("check", all_checks.EVERY, ids=lambda check: check.name)

@@ -11,7 +11,7 @@ from sidecar.deployment.conformance import campaign
 from sidecar.deployment.conformance.checks import all_checks
 from sidecar.deployment.local_fleet.transport import Transport
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 TRANSPORT = Transport.HTTP2_TLS
 NAMES = ("silent_authority", "killed_gate", "full_disk", "demanded_cut", "demanded_durability")

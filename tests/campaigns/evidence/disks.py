@@ -27,7 +27,7 @@ from tests.campaigns.evidence.report import Line, Part
 from tests.campaigns.evidence.stage import Clients, Upstream
 from tests.campaigns.late.pauses import strace_missing
 from tests.support import mounted
-from tests.system.integration.harness import Hand, Sidecar
+from tests.system.integration.harness import TTL_MS, Hand, Sidecar
 
 CLOSED_S = 15.0
 START_S = 60.0
@@ -349,7 +349,7 @@ def _scenes(disks: Disks, part: Part) -> dict[str, Callable[[], Awaitable[None]]
 
 
 async def _play(folder: Path, part: Part, tell: Callable[[str], None], only: list[str]) -> None:
-    async with stage.open_stage(folder) as (hand, upstream):
+    async with stage.open_stage(folder, TTL_MS) as (hand, upstream):
         disks = Disks(folder, hand, upstream, part)
         scenes = _scenes(disks, part)
         for name in only or scenes:

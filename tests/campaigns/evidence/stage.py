@@ -14,8 +14,8 @@ from aiohttp import web
 
 from sidecar.runtime.host import clock
 from tests.support import builders
-from tests.support.valkey import HOST, ValkeyServer
-from tests.system.integration.harness import Hand, Sidecar
+from tests.support.valkey import HOST, three_peers
+from tests.system.integration.harness import LONG_TTL_MS, Hand, Sidecar
 
 CLIENTS = 4  # of one sidecar
 SERVED_S = 30.0
@@ -127,15 +127,14 @@ class Clients:
 
 
 @asynccontextmanager
-async def open_stage(folder: Path) -> AsyncIterator[tuple[Hand, Upstream]]:
+async def open_stage(
+    folder: Path, ttl_ms: int = LONG_TTL_MS
+) -> AsyncIterator[tuple[Hand, Upstream]]:
     """Three peers, a service, and an epoch for it that is vouched for while the block lasts."""
-    servers = tuple(ValkeyServer(folder / f"peer-{index}") for index in range(3))
     upstream = Upstream()
-    try:
-        for server in servers:
-            server.start()
+    with three_peers(folder) as servers:
         async with upstream.running():
-            hand = Hand(servers)
+            hand = Hand(servers, ttl_ms=ttl_ms)
             hand.put_epoch(routes=builders.routes_bytes(upstream.port))
             hand.pulse()
             hand.start()
@@ -144,6 +143,3 @@ async def open_stage(folder: Path) -> AsyncIterator[tuple[Hand, Upstream]]:
             finally:
                 await hand.stop()
                 hand.close()
-    finally:
-        for server in servers:
-            server.stop()

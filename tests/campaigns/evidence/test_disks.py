@@ -5,7 +5,7 @@ import pytest
 from tests.campaigns.evidence import disks
 from tests.campaigns.evidence.report import Part
 
-pytestmark = [pytest.mark.slow, pytest.mark.redis]
+pytestmark = [pytest.mark.slow, pytest.mark.redis, pytest.mark.short_lease]
 
 
 @pytest.mark.parametrize("scene", ["full 1", "full 2", "full restarted"])

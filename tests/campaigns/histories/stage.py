@@ -6,18 +6,23 @@ import json
 import random
 import shutil
 import sys
-import tempfile
 from contextlib import closing
+from unittest import mock
 
 import msgspec
 import yaml
+from click.testing import CliRunner
 
+from sidecar.cli.main import epochgate
 from sidecar.deployment.local_fleet import processes
 from sidecar.deployment.local_fleet.processes import HOST, Process
+from sidecar.deployment.scaffold import keys as scaffold_keys
 from tests.campaigns.histories.diary import Diary, Epoch, Request, Step, Swap, now_ms
 from tests.campaigns.walkthroughs.terminal import free_port_range
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.fleet import Finished
-from tests.system.drills.harness.members import Member, Starter, until
+from tests.system.drills.harness.members import Member, Starter
+from tests.system.integration.harness import LONG_TTL_MS
 
 SERVICES = {"chat": "sidecar", "batch": "sidecar-batch"}  # with their configurations
 MODELS = ("small", "medium", "large")  # the first epoch permits the first two
@@ -28,15 +33,15 @@ BEAT = {"publish": "250ms"}  # patient with the peers of a busy machine
 
 def run(forks, folder, *words):
     """Run `epochgate` in the folder, and return how it finished."""
-    with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
-        child = forks.start([str(word) for word in words], output, errors, folder)
-        try:
-            status = child.wait(COMMAND_S)
-        finally:
-            child.kill()
-        for file in (output, errors):
-            file.seek(0)
-        return Finished(status, output.read().decode(), errors.read().decode())
+    return Finished(*forks.run(words, folder, COMMAND_S))
+
+
+def _init_with_long_leases(*words):
+    """Run `init`, which has no option for that. A lease that ran out would be in no diary."""
+    limits = msgspec.structs.replace(scaffold_keys.LIMITS, ttl_max_ms=LONG_TTL_MS)
+    with mock.patch.object(scaffold_keys, "LIMITS", limits):
+        done = CliRunner().invoke(epochgate, ["init", *words], catch_exceptions=False)
+    assert done.exit_code == 0, done.output
 
 
 def _sha256(text):
@@ -62,7 +67,7 @@ class Stage:
             getattr(self, f"_{kind.replace('-', '_')}")(step)
             self._settle()
             step.settled_ms, step.epoch = now_ms() + 1, self._epoch.seq
-            until("the step is in the past", lambda step=step: now_ms() > step.settled_ms)
+            wait_until(lambda step=step: now_ms() > step.settled_ms, "the step is in the past")
             self._send_requests()
 
     def stop(self):
@@ -85,9 +90,8 @@ class Stage:
         self.folder.mkdir(parents=True)
         port = free_port_range()
         services = [word for name in SERVICES for word in ("--service", name)]
-        self._command(
-            "init", ".", "--domain", "acme", *services, "--listen", port, "--port", port + 1
-        )
+        options = ["--listen", str(port), "--port", str(port + 1)]
+        _init_with_long_leases(str(self.folder), "--domain", "acme", *services, *options)
         for file in self.folder.glob("keys/**/*.key"):
             self.diary.key_ids[file.stem] = json.loads(file.read_text())["keyid"]
         upstream = [sys.executable, "-m", "sidecar.deployment.local_fleet.upstream"]
@@ -105,11 +109,11 @@ class Stage:
             listen = {"inbound": port + 2 + index, "status": port + 4 + index}
             self._sidecars[service] = self._member("sidecar", name, {
                 "listen": {key: f"{HOST}:{number}" for key, number in listen.items()},
-                "drain": {"delay": "0s"}, "sync": {"timeout": "500ms"},
+                "drain": {"delay": "0s"}, "sync": {"timeout": "5s"},
                 "integrity": {"files": [{"name": "weights", "path": f"models/{service}"}]},
             })  # fmt: skip
         ports = (port + 1, port + 20, port + 21, port + 22)
-        until("the servers listen", lambda: all(map(processes.listens, ports)))
+        wait_until(lambda: all(map(processes.listens, ports)), "the servers listen")
 
     def _serve(self, name, command):
         self._servers.append(Process(name, command, self.folder / f"logs/{name}.log"))
@@ -149,7 +153,7 @@ class Stage:
                 )
 
             try:
-                until(f"{service} serves with epoch {self._epoch.seq}", is_settled)
+                wait_until(is_settled, f"{service} serves with epoch {self._epoch.seq}")
             except AssertionError as error:
                 error.add_note(json.dumps(sidecar.status()))
                 raise
@@ -190,7 +194,7 @@ class Stage:
         # Reports date an epoch by the record of an authority, which can follow the first beat.
         for authority in self._authorities:
             copies = authority.state / "history"
-            until("its record", lambda at=copies: len(list(at.glob("*-epoch-*"))) >= epoch.seq)
+            wait_until(lambda at=copies: len(list(at.glob("*-epoch-*"))) >= epoch.seq, "its record")
 
     # -- the client ------------------------------------------------------------------------------
 
@@ -228,7 +232,7 @@ class Stage:
         for member in (*self._authorities, *self._sidecars.values()):
             member.wait_for("its start", lambda member=member: member.events("started"))
         for sidecar in self._sidecars.values():
-            until("the sidecar runs", sidecar.status)
+            wait_until(sidecar.status, "the sidecar runs")
         self._command("check", "--only", "quorum", "--wait", "30s")
         self._sign(models=list(MODELS[:2]), digests=[self._files["chat"]])
 
@@ -275,8 +279,8 @@ class Stage:
         content = (self.folder / f"models/{step.service}/model.bin").read_text()
         self._replace_files(step, step.service, "weights that nobody approved")
         measured = {"weights": self._files[step.service]}
-        until("the measurement", lambda: sidecar.status()["runtime"]["models"] == measured)
-        until("the gate closes", lambda: sidecar.status()["state"] != "running")
+        wait_until(lambda: sidecar.status()["runtime"]["models"] == measured, "the measurement")
+        wait_until(lambda: sidecar.status()["state"] != "running", "the gate closes")
         self._closed = [step.service]
         self._send_requests()
         self._closed = ()
@@ -300,7 +304,7 @@ class Stage:
         scope = f"service:{step.service}" if step.service else "global"
         self._command("halt", "--reason", "bad answers", "--key", key, "--scope", scope)
         halted = [self._sidecars[service] for service in self._closed]
-        until("the halt", lambda: all(one.status()["state"] == "halted" for one in halted))
+        wait_until(lambda: all(one.status()["state"] == "halted" for one in halted), "the halt")
         self._send_requests()
         self._command("clear", "--reason", "mended", *self._keys("resume", step.facts["holders"]))
         self._closed = ()

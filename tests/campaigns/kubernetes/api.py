@@ -28,16 +28,6 @@ class ApiError(Exception):
         self.status, self.message = status, message
 
 
-def until(look, what="the condition", seconds=60):
-    """Return the first true result of `look()`. `what` is a text, or a function that makes it."""
-    end = time.monotonic() + seconds
-    while not (found := look()):
-        if time.monotonic() > end:
-            raise TimeoutError(f"waited {seconds} s for {what() if callable(what) else what}")
-        time.sleep(0.05)
-    return found
-
-
 class Api:
     """One user's client. Threads may share it, because each has a connection of its own."""
 

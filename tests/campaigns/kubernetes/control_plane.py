@@ -17,8 +17,9 @@ from pathlib import Path
 
 import trustme
 
-from tests.campaigns.kubernetes.api import Api, ApiError, until
+from tests.campaigns.kubernetes.api import Api, ApiError
 from tests.support import programs
+from tests.support.waiting import wait_until
 
 SERVICE_NETWORK = "10.96.0.0/16"
 _CONTROLLERS = (
@@ -164,7 +165,7 @@ class ControlPlane:
             except (OSError, ApiError):
                 return None
 
-        until(answers, f"the control plane to answer {path}; see {self.folder}", seconds=180)
+        wait_until(answers, f"the control plane to answer {path}; see {self.folder}", limit_s=180)
 
     @property
     def environment(self):
@@ -205,7 +206,9 @@ class ControlPlane:
         name = name or f"test-{next(self._numbers)}"
         metadata = {"name": name, "labels": labels or {}, "annotations": annotations or {}}
         self.api.apply({"kind": "Namespace", "metadata": metadata})
-        until(lambda: self.api.get("ServiceAccount", "default", name), f"the account of {name}")
+        wait_until(
+            lambda: self.api.get("ServiceAccount", "default", name), f"the account of {name}"
+        )
         return name
 
     def wait_for_policies(self):
@@ -220,7 +223,9 @@ class ControlPlane:
             self.api.create(marker)
         probe = {"kind": "ConfigMap", "metadata": {"name": name, "labels": {"marker": name}}}
         wanted = f"{name}: mutated" if len(markers) == 4 else f"{name}: unchanged"
-        until(lambda: wanted in (self.api.refusal(probe, "default") or ""), "admission policies")
+        wait_until(
+            lambda: wanted in (self.api.refusal(probe, "default") or ""), "admission policies"
+        )
         for marker in markers:
             self.api.delete(marker["kind"], name)
 

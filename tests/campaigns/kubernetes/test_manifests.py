@@ -2,8 +2,8 @@
 
 import base64
 
-from tests.campaigns.kubernetes.api import until
 from tests.support.manual_commands import assigned
+from tests.support.waiting import wait_until
 
 NAMESPACE = "epochgate-k8s"
 
@@ -18,7 +18,7 @@ def test_the_manifests_of_init_are_applied_and_their_pods_admitted(cluster, api,
             names = [pod["metadata"]["name"] for pod in api.list("Pod", NAMESPACE)]
             return len(names) >= 6 and all(any(n.startswith(w) for n in names) for w in wanted)
 
-        until(has_all_pods, "the pods of the manifests")
+        wait_until(has_all_pods, "the pods of the manifests")
     finally:
         api.delete("Namespace", NAMESPACE)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.campaigns.late import campaign, transports
 from tests.support import long_run
-from tests.support.valkey import ValkeyServer
+from tests.support.valkey import three_peers
 
 
 def main(words):
@@ -17,14 +17,8 @@ def main(words):
     parser.add_argument("--delays", type=int, default=60, help="delayed system calls, per kind")
     parser.add_argument("--transport", choices=transports.NAMES, help="default: all of them")
     plan = campaign.Plan(**vars(parser.parse_args(words)))
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        valkeys = tuple(ValkeyServer(folder / f"peer-{index}").start() for index in range(3))
-        try:
-            found = asyncio.run(campaign.run(plan, folder, valkeys))
-        finally:
-            for valkey in valkeys:
-                valkey.stop()
+    with tempfile.TemporaryDirectory() as name, three_peers(Path(name)) as valkeys:
+        found = asyncio.run(campaign.run(plan, Path(name), valkeys))
     long_run.say(*found.report())
     total = found.total()
     return 1 if total.broken or not total.late or found.unstamped else 0

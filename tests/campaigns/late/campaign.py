@@ -110,8 +110,8 @@ def _routes(lanes: list[Lane], ports: dict[str, int]) -> bytes:
 async def _authority(valkeys: tuple[ValkeyServer, ...], routes: bytes) -> AsyncIterator[Hand]:
     """Vouches for all lanes, twenty times a second."""
     limits = Limits(ttl_max_ms=TTL_MS, skew_max_ms=SKEW_MS, drift_ppm=2000)
-    hand = Hand(valkeys, limits=limits)
-    hand.changes = {"ttl_ms": TTL_MS, "interval_ms": int(BEAT_S * 1000)}
+    hand = Hand(valkeys, ttl_ms=TTL_MS, limits=limits)
+    hand.changes = {"interval_ms": int(BEAT_S * 1000)}
     hand.put_epoch(routes=routes)
 
     async def beat_on() -> None:

@@ -1,6 +1,6 @@
 """Three hundred stops: nothing late was relayed, overlooked or, with a fence, executed.
 
-One campaign for all tests of this file. Source: hardening P2 to P4.
+One campaign for all tests of this file.
 """
 
 import asyncio
@@ -14,7 +14,9 @@ from tests.campaigns.late.lane import CALLS
 from tests.campaigns.late.launcher import ABORTS, IN_TIME, LATE, LATE_BODY, WIRE_ABORTS
 from tests.campaigns.late.transports import NAMES, Transport
 from tests.campaigns.late.verdict import Row
-from tests.support.valkey import ValkeyServer
+from tests.support.valkey import three_peers
+
+pytestmark = pytest.mark.short_lease
 
 STOPS_MIN = 300
 TRANSPORTS = [Transport(name) for name in NAMES]
@@ -27,12 +29,8 @@ TOO_LATE = [(name, point) for name in NAMES for point in LATE if (name, point) n
 @pytest.fixture(scope="module")
 def found(tmp_path_factory: pytest.TempPathFactory, pytestconfig: pytest.Config) -> Found:
     folder = tmp_path_factory.mktemp("late")
-    valkeys = tuple(ValkeyServer(folder / f"peer-{index}").start() for index in range(3))
-    try:
+    with three_peers(folder) as valkeys:
         found = asyncio.run(campaign.run(Plan(STOPS_MIN), folder, valkeys))
-    finally:
-        for valkey in valkeys:
-            valkey.stop()
     pytestconfig.stash[REPORT] = found.report()
     if found.unstamped:
         pytest.skip("needs a kernel that stamps received segments (SO_TIMESTAMPNS)")

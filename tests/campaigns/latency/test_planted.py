@@ -17,6 +17,8 @@ from sidecar.cli.main import epochgate
 from sidecar.deployment.bench import load
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.short_lease
+
 PERIOD_MS = 4
 RUNS, RISK, FAILS_BY_CHANCE = 12, 0.05, 1 / 2000  # so 4 runs may show a difference
 

@@ -31,6 +31,8 @@ from tests.campaigns.monitoring import queries
 from tests.support.paths import ROOT
 from tools import runbook_pages
 
+pytestmark = pytest.mark.short_lease
+
 LIMIT_S = 90
 LOOPBACK = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 CHAT, FORBIDDEN = "/v1/chat/completions", "/v1/forbidden"

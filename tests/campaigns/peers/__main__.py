@@ -40,7 +40,7 @@ def main(words):
         if chosen.way in (None, []) or way.__name__ in chosen.way
         if chosen.tls in (None, tls)
     ]
-    failed = 0
+    failed = []
     with tempfile.TemporaryDirectory(prefix="epochgate-peers-") as folder:
         for start in range(0, len(todo), chosen.beside):
             some = todo[start : start + chosen.beside]
@@ -48,10 +48,14 @@ def main(words):
             here.mkdir()
             options = Options(source=chosen.source, measures=chosen.measure, early=chosen.early)
             found = asyncio.run(run(here, some, options))
-            failed += sum(not result.served for result in found)
+            pairs = zip(some, found, strict=True)
+            failed += [chosen_way for chosen_way, result in pairs if not result.served]
             for result in found:
                 long_run.say(line(result))
-    return int(failed > 0)
+    for way, tls in failed:
+        options = f"--way {way.__name__} --{'' if tls else 'no-'}tls{' --early' * chosen.early}"
+        long_run.say(f'again: make peers ARGS="{options}"')
+    return int(bool(failed))
 
 
 def line(result):

@@ -5,7 +5,6 @@ share the first two peers, because each has a domain of its own.
 """
 
 import asyncio
-import json
 import os
 import subprocess
 import sys
@@ -25,9 +24,9 @@ from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.runtime.host import clock
 from tests.support import builders
 from tests.support.paths import ROOT
+from tests.support.role_process import RoleProcess, answer_to
 
 LAUNCHER = Path(__file__).with_name("launcher.py")
-START_S = 60.0
 PAUSE_S = 0.02  # from one request to the next
 
 
@@ -59,21 +58,31 @@ class Fleet:
         self.ttl_ms, self.measures = ttl_ms, measures
         self.answers: Counter[str] = Counter()
         self._peers, self._port = peers, port
-        self._children: list[subprocess.Popen[bytes]] = []
-        self._inbound = ""
+        self._processes = {
+            role: RoleProcess(
+                role,
+                self._command("run", role, "--config", f"{role}.yaml"),
+                folder / f"{role}.log",
+                self._environment(role),
+            )
+            for role in ("authority", "sidecar")
+        }
+        self._url = ""
 
     async def start(self) -> None:
         """Issue the first epoch, start both processes, and wait for the first permit."""
         self._write()
         await self._issue()
-        self._spawn("authority")
-        self._spawn("sidecar")
-        async with asyncio.timeout(START_S), aiohttp.ClientSession() as session:
-            while not self._inbound or await self._ask(session) != "200":
-                for line in self.lines("sidecar"):
-                    if line["event"] == "listening":
-                        self._inbound = line["address"]
-                await asyncio.sleep(0.05)
+        for process in self._processes.values():
+            process.start()
+        sidecar = self._processes["sidecar"]
+        self._url = f"http://{await sidecar.address('listening')}/v1/chat/completions"
+        async with aiohttp.ClientSession() as session:
+
+            async def permits():
+                return await answer_to(session, self._url) == "200"
+
+            await sidecar.until(permits, "it permits a request")
 
     async def ask(self, seconds: float) -> Counter[str]:
         """Send steady requests; return how often each status with its reason occurred."""
@@ -81,7 +90,7 @@ class Fleet:
         end = time.monotonic() + seconds
         async with aiohttp.ClientSession() as session:
             while time.monotonic() < end:
-                answers[await self._ask(session)] += 1
+                answers[await answer_to(session, self._url)] += 1
                 await asyncio.sleep(PAUSE_S)
         return answers
 
@@ -91,15 +100,8 @@ class Fleet:
 
     async def state(self, role: str = "sidecar") -> dict[str, Any]:
         """Return `/v1/state` of a process."""
-        (address,) = (
-            line["address"] for line in self.lines(role) if line["event"] == "status_listening"
-        )
-        async with (
-            aiohttp.ClientSession() as session,
-            session.get(f"http://{address}/v1/state") as response,
-        ):
-            document: dict[str, Any] = await response.json()
-            return document
+        async with aiohttp.ClientSession() as session:
+            return await self._processes[role].state(session)
 
     def forget_turns(self) -> None:
         """Start measuring turns anew."""
@@ -113,24 +115,8 @@ class Fleet:
 
     def stop(self) -> None:
         """End both processes."""
-        for child in self._children:
-            child.kill()
-        for child in self._children:
-            child.wait()
-
-    def lines(self, role: str) -> list[dict[str, Any]]:
-        """Return the log lines of a process."""
-        raw = (self.folder / f"{role}.log").read_text(errors="replace").splitlines()
-        return [json.loads(line) for line in raw if line.startswith("{") and line.endswith("}")]
-
-    async def _ask(self, session: aiohttp.ClientSession) -> str:
-        url = f"http://{self._inbound}/v1/chat/completions"
-        try:
-            async with session.post(url, json={"model": "m"}) as response:
-                await response.read()
-                return f"{response.status} {response.headers.get('x-epochgate-reason', '')}".strip()
-        except aiohttp.ClientError as error:
-            return type(error).__name__
+        for process in self._processes.values():
+            process.end()
 
     def _write(self) -> None:
         keys = {role: builders.signers(role, count) for role, (count, _) in builders.ROLES.items()}
@@ -172,14 +158,6 @@ class Fleet:
         )  # fmt: skip
         output, _ = await child.communicate()
         assert child.returncode == 0, output.decode()
-
-    def _spawn(self, role: str) -> None:
-        words = self._command("run", role, "--config", f"{role}.yaml")
-        with (self.folder / f"{role}.log").open("ab") as log:
-            self._children.append(subprocess.Popen(
-                words, cwd=self.folder, env=self._environment(role), stdin=subprocess.DEVNULL,
-                stdout=log, stderr=log,
-            ))  # fmt: skip
 
     def _command(self, *words: str) -> list[str]:
         return [sys.executable, "-P", str(LAUNCHER), *words]

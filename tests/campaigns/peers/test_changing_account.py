@@ -14,7 +14,7 @@ from sidecar.deployment.local_fleet.fleet import Fleet, running
 from sidecar.deployment.local_fleet.sidecar import Sidecar
 from sidecar.deployment.scaffold import accounts
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 DOMAIN, SERVICE = "changing", configuration.SERVICE
 POD, SHARED = "pod-keys", "shared-keys"

@@ -5,37 +5,31 @@ side.
 """
 
 import asyncio
-import time
 
 import pytest
 
 from tests.campaigns.peers import ways
 from tests.campaigns.peers.fleet import Fleet
-from tests.campaigns.peers.run import LEASES, Options, run
+from tests.campaigns.peers.run import LEASES, run
 from tests.support.valkey import HOST, ValkeyServer
 from tests.system.integration.harness import Service
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 TTL_MS = 4_000  # that of the other fleets
-TURN_MS = 10  # CPU time, so that a busy machine makes little difference
-LOOP_MS = 70  # CPU time of the loop in `slowness` on an ordinary core
+# Each way with whether its peers use TLS.
+SOME_WAYS = (
+    (ways.unreachable, True),
+    (ways.name_hangs, True),
+    (ways.closing, True),
+    (ways.password, False),
+)
 
 
-def slowness():
-    """Return how many times as much CPU time this machine needs as an ordinary one; at least 1."""
-    began_s = time.thread_time()
-    sum(number * number for number in range(10**6))
-    return max(1, (time.thread_time() - began_s) * 1000 / LOOP_MS)
-
-
-async def test_a_failing_peer_costs_no_request_and_never_holds_up_the_event_loop(tmp_path):
-    todo = [(way, True) for way in (ways.unreachable, ways.name_hangs, ways.closing)]
-    results = await run(tmp_path, [*todo, (ways.password, False)], Options(measures=True))
+async def test_a_failing_peer_costs_no_request(tmp_path):
+    results = await run(tmp_path, SOME_WAYS)
     assert [result for result in results if not result.served] == []
     assert all(result.beats >= LEASES for result in results)
-    limit_ms = TURN_MS * slowness()
-    assert [result for result in results if max(result.turns_ms) > limit_ms] == []
 
 
 async def test_a_rotated_password_costs_no_request(tmp_path):

@@ -17,6 +17,8 @@ from tests.campaigns.proxies.odd_requests import odd_requests
 from tests.campaigns.proxies.setting import ENVOYS, PROXIES, WITH_BODY
 from tests.support import programs
 
+pytestmark = pytest.mark.short_lease
+
 POLICY = {
     "model": {"from": "body", "maxBytes": "64KiB"},
     "validations": [{"name": "small", "expression": "request.model != 'big'"}],

@@ -3,13 +3,17 @@
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
+import pytest
+
 from sidecar.authority.signing import epoch_plan, object_signer, peer_objects, peer_writes
 from sidecar.authority.signing.newest_epoch import find_newest
 from sidecar.cli.options.peer_options import PeerOptions
 from sidecar.runtime.host import clock, signer
 from tests.campaigns.services.domain import policy_names, read_json, running_fleet, write_policy
 from tests.support.entries import policy_bytes
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.short_lease
 
 COUNT = 500
 
@@ -39,18 +43,18 @@ def test_500_services_are_changed_one_at_a_time_and_survive_the_loss_of_all_peer
     with running_fleet(tmp_path) as fleet:
         fleet.start(services=("service-7", "service-499", "other"))
         sign_entries(fleet)
-        until("entries", lambda: policy_names(fleet) == ["service-7", "service-499", "demo"])
+        wait_until(lambda: policy_names(fleet) == ["service-7", "service-499", "demo"], "entries")
         fleet.command(
             "epoch", "issue", "--for", "service-7", "--policy", write_policy(fleet, "new")
         )
-        until("the change", lambda: policy_names(fleet) == ["new", "service-499", "demo"])
+        wait_until(lambda: policy_names(fleet) == ["new", "service-499", "demo"], "the change")
         shown = read_json(fleet, "epoch", "show")
         assert len(shown["entries"]) == COUNT
         assert len(fleet.peers[0].client.get(f"eg:{{prod}}:epoch:{shown['sha256']}")) < 3000
 
         blobs = fleet.authority.state / "blobs"
         own = {entry["policy"]["sha256"] for entry in shown["entries"].values()}
-        until("the copies", lambda: own <= {file.name for file in blobs.iterdir()}, 120)
+        wait_until(lambda: own <= {file.name for file in blobs.iterdir()}, "the copies", 120)
         fleet.expect_serving()
         fleet.remove_load(*fleet.sidecars)
         fleet.authority.kill()
@@ -70,7 +74,7 @@ def test_teams_that_issue_epochs_at_the_same_moment_do_not_stop_the_domain(tmp_p
 
     def issue_until_signed(name):
         words = ("epoch", "issue", "--for", name, "--policy", write_policy(fleet, name))
-        until(f"the epoch of {name}", lambda: fleet.run(*words).status == 0, 120)
+        wait_until(lambda: fleet.run(*words).status == 0, f"the epoch of {name}", 120)
 
     with running_fleet(tmp_path) as fleet, ThreadPoolExecutor(len(names)) as pool:
         fleet.start()

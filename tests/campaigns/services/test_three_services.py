@@ -4,9 +4,13 @@ import http.client
 import json
 from contextlib import closing
 
+import pytest
+
 from tests.campaigns.services.domain import policy_names, running_fleet, write_policy, write_routes
+from tests.support.waiting import wait_until
 from tests.system.drills.harness import load
-from tests.system.drills.harness.members import until
+
+pytestmark = pytest.mark.short_lease
 
 SERVICES = ("chat", "embed", "rerank")
 
@@ -37,8 +41,8 @@ def test_a_change_of_one_service_denies_no_request_and_cuts_no_stream_of_the_oth
                 write_routes(fleet, service),
             )
             fleet.command("epoch", "issue", "--for", service, *files)
-        until("three policies are in force", lambda: policy_names(fleet) == list(SERVICES))
-        until("all workers have them", lambda: not any(map(may_list_models, fleet.sidecars)))
+        wait_until(lambda: policy_names(fleet) == list(SERVICES), "three policies are in force")
+        wait_until(lambda: not any(map(may_list_models, fleet.sidecars)), "all workers have them")
         # It ends the leases of a changed service at once, so this is the hardest case.
         fleet.command("epoch", "issue", "--keep", "--activation", "immediate")
 
@@ -51,7 +55,7 @@ def test_a_change_of_one_service_denies_no_request_and_cuts_no_stream_of_the_oth
             number = len(SERVICES) + turn + 3
             fleet.command("wait", "--epoch", number)
             fleet.add_load(sidecar)
-            until("the change is in force", lambda one=sidecar: may_list_models(one))
+            wait_until(lambda one=sidecar: may_list_models(one), "the change is in force")
             assert [*map(may_list_models, fleet.sidecars)] == [one <= turn for one in range(3)]
             for connection, response in streams:
                 with connection, response:
@@ -61,7 +65,7 @@ def test_a_change_of_one_service_denies_no_request_and_cuts_no_stream_of_the_oth
         fleet.command("epoch", "rollback", "--for", "embed")
         fleet.command("wait", "--epoch", number + 1)
         fleet.add_load(fleet.sidecars[1])
-        until("the rollback is in force", lambda: not may_list_models(fleet.sidecars[1]))
+        wait_until(lambda: not may_list_models(fleet.sidecars[1]), "the rollback is in force")
         assert [*map(may_list_models, fleet.sidecars)] == [True, False, True]
         check_proof(fleet, fleet.sidecars[1], "embed")
 
@@ -80,7 +84,7 @@ def check_stream_goes_on(response):
 
 def check_proof(fleet, sidecar, service):
     get = ("proof", "get", sidecar.state / "audit", fleet.request(sidecar).decision_id)
-    proof = until("a checkpoint covers the record", lambda: fleet.run(*get).out)
+    proof = wait_until(lambda: fleet.run(*get).out, "a checkpoint covers the record")
     (fleet.folder / "proof.json").write_text(proof)
     keys = [f"--key={file.read_text().strip()}" for file in sidecar.state.glob("audit/*/log.vkey")]
     text = fleet.command("proof", "verify", "proof.json", *keys, "--trust", "trust.json").text

@@ -10,7 +10,6 @@ import itertools
 import json
 import shutil
 import signal
-import subprocess
 from collections import Counter
 
 import aiohttp
@@ -21,6 +20,7 @@ from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.deployment.local_fleet.processes import free_ports
 from sidecar.deployment.scaffold import accounts
 from tests.cli.peers.deployment import ADMINISTRATOR, Server, first_accounts
+from tests.support.role_process import RoleProcess, answer_to
 from tests.support.valkey import HOST
 from tests.system.integration.harness import Service
 
@@ -33,7 +33,6 @@ FIRST_SETTINGS = {
     "client-output-buffer-limit": "pubsub 1mb 256kb 10",
 }  # fmt: skip
 SPARE_ROUTES = 3  # routes without load, each of which can be halted once
-START_S = 60.0
 # Kubernetes removes the endpoint of a pod that ends while the pod still serves (`drain.delay`).
 REMOVED_S = 0.3
 DELAY_MS = 1000
@@ -73,29 +72,20 @@ class Member:
     def __init__(self, name, folder, status, inbound=0):
         self.name, self.folder, self.status, self.inbound = name, folder, status, inbound
         self.release = None
-        self._child = None
-
-    @property
-    def log(self):
-        return self.folder / f"{self.name}.log"
+        self.process = None
 
     def start(self, release):
         """Start the process from a release, with the configuration and state that it always has."""
         role = "sidecar" if self.inbound else "authority"
         command = release.command("run", role, "--config", f"{self.name}.yaml")
-        with self.log.open("ab") as log:
-            self._child = subprocess.Popen(
-                command, cwd=self.folder, env=release.environment,
-                stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT,
-            )  # fmt: skip
+        log = self.folder / f"{self.name}.log"
+        self.process = RoleProcess(self.name, command, log, release.environment)
+        self.process.start()
         self.release = release
 
     async def wait_ready(self, session):
         """Wait until `/readyz` responds with 200."""
-        async with asyncio.timeout(START_S):
-            while not await self._is_ready(session):
-                assert self._child.poll() is None, self.log.read_text()[-3000:]
-                await asyncio.sleep(0.05)
+        await self.process.until(lambda: self._is_ready(session), "it is ready")
 
     async def _is_ready(self, session):
         try:
@@ -104,44 +94,31 @@ class Member:
         except aiohttp.ClientError:
             return False
 
-    async def state(self, session):
-        """Return `/v1/state`."""
-        async with session.get(f"http://{HOST}:{self.status}/v1/state") as answer:
-            return await answer.json()
-
     async def wait_for_renewal(self, session):
         """Wait until a sidecar has had leases from two more beats.
 
         The first of them may have been on the peers already.
         """
         beats = set()
-        async with asyncio.timeout(START_S):
-            while len(beats) <= 2:
-                if lease := (await self.state(session))["lease"]:
-                    beats.add(json.dumps(lease["beat"]))
-                await asyncio.sleep(0.05)
+
+        async def has_renewed():
+            if lease := (await self.process.state(session))["lease"]:
+                beats.add(json.dumps(lease["beat"]))
+            return len(beats) > 2
+
+        await self.process.until(has_renewed, "it renews its lease")
 
     async def wait_for_denial(self, session, path, reason):
         """Wait until a sidecar denies requests for a path with this reason."""
-        async with asyncio.timeout(START_S):
-            while True:
-                async with session.post(f"http://{HOST}:{self.inbound}{path}", json={}) as answer:
-                    if reason.code in answer.headers.get("x-epochgate-reason", ""):
-                        return
-                await asyncio.sleep(0.05)
 
-    def send(self, number):
-        """Send the process a signal."""
-        self._child.send_signal(number)
+        async def denies():
+            return reason.code in await answer_to(session, f"http://{HOST}:{self.inbound}{path}")
+
+        await self.process.until(denies, f"it denies with {reason.code}")
 
     async def end(self, number=signal.SIGTERM):
         """End the process with a signal, and return its exit status."""
-        child, self._child = self._child, None
-        if child is None:
-            return 0
-        if child.poll() is None:
-            child.send_signal(number)
-        return await asyncio.to_thread(child.wait, START_S)
+        return self.process and await asyncio.to_thread(self.process.end, number)
 
 
 class Load:
@@ -179,13 +156,8 @@ class Load:
 
     async def _ask(self, port):
         url = f"http://{HOST}:{port}/v1/chat/completions"
-        try:
-            async with self._session.post(url, json={"model": "m", "messages": []}) as answer:
-                reason = answer.headers.get("x-epochgate-reason", "")
-                await answer.read()
-                self.answers[f"{answer.status} {reason}".strip()] += 1
-        except aiohttp.ClientError as error:
-            self.answers[repr(error)] += 1
+        answer = await answer_to(self._session, url)
+        self.answers[answer] += 1
 
 
 class RollingFleet:
@@ -275,10 +247,10 @@ class RollingFleet:
         """Replace a process by that of another release, as a rolling update does."""
         is_endpoint = member.inbound in self.load.endpoints
         if is_endpoint:
-            member.send(signal.SIGTERM)
+            member.process.send(signal.SIGTERM)
             await asyncio.sleep(REMOVED_S)  # this is how long the cluster takes to notice
             self.load.endpoints.remove(member.inbound)
-        assert await member.end() == 0, member.log.read_text()[-3000:]
+        assert await member.end() == 0, member.process.lines()[-10:]
         member.start(release)
         await member.wait_ready(self.session)
         if is_endpoint:

@@ -6,14 +6,15 @@ The commands name all their files, because the first release has no context.
 import json
 
 from tests.campaigns.upgrade.releases import CURRENT
+from tests.support.waiting import wait_until
 from tests.system.drills.harness import load
 from tests.system.drills.harness.fleet import Finished, Fleet
-from tests.system.drills.harness.members import until
 
 CONFIG = ("--config", "authority.yaml")
+TTL = "30s"  # a busy machine renews such a lease in time
 # The first release has no defaults for these.
-SIDECAR_TIMES = {"sync": {"quorum": 2, "ttl": "4s", "skew": "500ms", "drift": "2000ppm"}}
-AUTHORITY_TIMES = {"beat": {"ttl": "4s"}}
+SIDECAR_TIMES = {"sync": {"quorum": 2, "ttl": TTL, "skew": "500ms", "drift": "2000ppm"}}
+AUTHORITY_TIMES = {"beat": {"ttl": TTL}}
 
 
 def keys(role, count=2):
@@ -28,7 +29,7 @@ class OperatedFleet(Fleet):
     def set_up(self, release):
         """Create all files with a release, start its processes, and wait for a permit."""
         self._operator = release
-        self.prepare()
+        self.prepare(trust=("--ttl-max", TTL))
         self.sidecar.configure(SIDECAR_TIMES)
         self.authority.configure(AUTHORITY_TIMES)
         self.sidecar.release = self.authority.release = release
@@ -92,13 +93,13 @@ class OperatedFleet(Fleet):
         """Wait until each sidecar denies with a reason code, or permits if the code is empty."""
         for sidecar in self.sidecars:
             what = f"{sidecar.name} {f'denies with {reason}' if reason else 'serves'}"
-            until(what, lambda one=sidecar: self.request(one).denial == reason)
+            wait_until(lambda one=sidecar: self.request(one).denial == reason, what)
 
     def expect_epoch(self, number):
         """Wait until each sidecar serves under an epoch."""
         for sidecar in self.sidecars:
-            until(
-                f"{sidecar.name} has epoch {number}",
+            wait_until(
                 lambda one=sidecar: (one.status().get("epoch") or {}).get("seq") == number,
+                f"{sidecar.name} has epoch {number}",
             )
         self.expect_answer("")

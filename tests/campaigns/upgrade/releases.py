@@ -13,7 +13,10 @@ from tests.support.paths import ROOT
 
 FIRST = "3ee06c2"  # the first release, whose data and settings every later one reads
 SECOND = "5ccfc1f9"
-VERSIONS = {FIRST: "0.1.0", SECOND: "0.3.0"}  # of all releases
+THIRD = "ae186ebd"
+VERSIONS = {FIRST: "0.1.0", SECOND: "0.3.0", THIRD: "0.6.0"}  # of all releases
+# For tests of the fields that the third release was the first to read.
+before_third = pytest.mark.parametrize("earlier", [FIRST, SECOND], indirect=True)
 TIMEOUT_S = 60
 
 

@@ -9,11 +9,11 @@ import pytest
 from sidecar.core.reason import Reason
 from sidecar.deployment.scaffold import accounts
 from sidecar.terminal import BAD_DATA, FAILURE
-from tests.campaigns.upgrade.fleet import START_S, RollingFleet
+from tests.campaigns.upgrade.fleet import RollingFleet
 from tests.campaigns.upgrade.releases import CURRENT, TIMEOUT_S
 from tests.support.paths import ROOT
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 
 class FleetWithAccounts(RollingFleet):
@@ -62,12 +62,12 @@ class FleetWithAccounts(RollingFleet):
 
     async def wait_for_pod_keys(self, sidecar):
         """Wait until each peer has a report in the keys of the pod; it may be ready sooner."""
-        async with asyncio.timeout(START_S):
-            while True:
-                state = await sidecar.state(self.session)
-                if json.dumps(state["peers"]).count("pod-keys") == len(self.peers):
-                    return
-                await asyncio.sleep(0.05)
+
+        async def has_reports():
+            state = await sidecar.process.state(self.session)
+            return json.dumps(state["peers"]).count("pod-keys") == len(self.peers)
+
+        await sidecar.process.until(has_reports, "it reports in the keys of its pod")
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ async def test_no_request_is_denied_while_the_shared_account_is_replaced(fleet, 
     await fleet.permit_own_accounts()
     await fleet.change_account(new, CURRENT)
     await fleet.wait_for_pod_keys(new)
-    names = [(await sidecar.state(fleet.session))["instance"] for sidecar in (new, old)]
+    names = [(await sidecar.process.state(fleet.session))["instance"] for sidecar in (new, old)]
     # On a fast machine, the hash still has a fresh report of the process before the restart.
     refused, warnings, seen = await asyncio.gather(
         fleet.command(*drop), fleet.warnings(), fleet.command("wait", "--epoch", 2)

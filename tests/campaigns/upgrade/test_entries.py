@@ -2,9 +2,13 @@
 
 import json
 
+import pytest
+
 from sidecar.terminal import BAD_DATA
 from tests.campaigns.services.domain import running_fleet, write_policy
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.short_lease
 
 
 def replace(fleet, sidecar, release):
@@ -23,7 +27,7 @@ def test_entries_are_refused_until_the_upgrade_and_removed_before_a_downgrade(tm
         old_authority.configure({"beat": {"ttl": "4s"}})
         chat.release = old_authority.release = first
         fleet.start()
-        until("both authorities sign", lambda: len(fleet.peers[0].beats("prod")) == 2)
+        wait_until(lambda: len(fleet.peers[0].beats("prod")) == 2, "both authorities sign")
         issue = ("epoch", "issue", "--for", "embed", "--policy", write_policy(fleet, "embed"))
 
         refused = fleet.run(*issue)
@@ -36,7 +40,7 @@ def test_entries_are_refused_until_the_upgrade_and_removed_before_a_downgrade(tm
         assert "1 running process is older: authority " in fleet.run(*issue).err
         old_authority.release = None
         old_authority.restart()
-        until("the upgraded fleet takes entries", lambda: fleet.run(*issue).status == 0)
+        wait_until(lambda: fleet.run(*issue).status == 0, "the upgraded fleet takes entries")
         fleet.command("wait", "--epoch", 2)
 
         fleet.command("epoch", "issue", "--remove", "entry:*")
@@ -63,7 +67,7 @@ def test_names_of_key_holders_are_refused_until_the_upgrade(tmp_path, first):
         old_authority.configure({"beat": {"ttl": "4s"}})
         chat.release = old_authority.release = first
         fleet.start()
-        until("both authorities sign", lambda: len(fleet.peers[0].beats("prod")) == 2)
+        wait_until(lambda: len(fleet.peers[0].beats("prod")) == 2, "both authorities sign")
         key = json.loads(fleet.command("trust", "show", "-o", "json").out)["signers"][0]
         fleet.command("trust", "set-holder", key, "--name", "Ada", "--out", "named.json")
 
@@ -78,9 +82,11 @@ def test_names_of_key_holders_are_refused_until_the_upgrade(tmp_path, first):
         old_authority.restart()
         fleet.remove_load(chat)
         fleet.command("trust", "publish", "named.json", "--force", "--no-update-file")
-        until("the old sidecar denies", lambda: chat.status()["state"] != "running")
+        wait_until(lambda: chat.status()["state"] != "running", "the old sidecar denies")
         chat.release = None
         chat.restart()
-        until("the upgraded sidecar has the names", lambda: chat.status().get("trust_version") == 2)
+        wait_until(
+            lambda: chat.status().get("trust_version") == 2, "the upgraded sidecar has the names"
+        )
         fleet.add_load(chat)
         fleet.expect_serving()

@@ -6,10 +6,10 @@ from sidecar.core import readable
 from sidecar.deployment.local_fleet import configuration
 from sidecar.terminal import BAD_DATA
 from tests.campaigns.upgrade.operated_fleet import CONFIG, keys
-from tests.campaigns.upgrade.releases import CURRENT, VERSIONS, released
+from tests.campaigns.upgrade.releases import CURRENT, VERSIONS, before_third, released
 from tests.campaigns.upgrade.test_models_and_tools import OLD_FORM, REQUESTS, RULES, ask, build
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.fleet import DOMAIN
-from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -47,12 +47,13 @@ def test_the_ready_made_policies_of_format_4_keep_their_bytes_and_pass_its_cases
     CURRENT.run("policy", "test", *sorted(folder.glob("cases/*.yaml")), cwd=folder)
 
 
+@before_third
 def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced(operated, earlier):
     fleet, old = operated, operated.sidecar
     fleet.replace(fleet.authority, CURRENT)
     fleet.expect_answer("")
     instance = old.status()["instance"]
-    until("the old one reports", lambda: instance in fleet.use(CURRENT, "status", "--fleet"))
+    wait_until(lambda: instance in fleet.use(CURRENT, "status", "--fleet"), "the old one reports")
     issue = ("epoch", "issue", *CONFIG, *keys("epoch"))
     for feature in ("sources of models in gRPC", "upstreams with HTTP/2", "exempt gRPC methods"):
         refused = fleet.run(*issue, *write(fleet, feature))
@@ -63,5 +64,5 @@ def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced
     fleet.expect_answer("")
 
     fleet.use(CURRENT, *issue, *write(fleet, "exempt gRPC methods"), "--force")
-    until("the old sidecar denies", lambda: ask(old, *REQUESTS["other"]))
+    wait_until(lambda: ask(old, *REQUESTS["other"]), "the old sidecar denies")
     fleet.expect_epoch(fleet.issue(CURRENT, *write(fleet)))

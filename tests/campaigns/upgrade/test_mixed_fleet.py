@@ -4,7 +4,7 @@ import pytest
 
 from tests.campaigns.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES
 from tests.campaigns.upgrade.releases import CURRENT
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -26,7 +26,7 @@ def test_halts_clears_drills_and_epochs_of_either_release_reach_all_sidecars(ope
         halts.append(fleet.halt(authority))
         fleet.expect_answer("EG901")
         fleet.replace(fleet.authority, other)
-        until("the next authority is ready", lambda: fleet.authority.get("/readyz")[0] == 200)
+        wait_until(lambda: fleet.authority.get("/readyz")[0] == 200, "the next authority is ready")
         assert {fleet.request(one).denial for one in fleet.sidecars} == {"EG901"}
         fleet.clear(other, halts[-1])
         fleet.expect_answer("")

@@ -8,10 +8,10 @@ import pytest
 from sidecar.deployment.local_fleet import configuration
 from sidecar.terminal import BAD_DATA
 from tests.campaigns.upgrade.operated_fleet import CONFIG, SIDECAR_TIMES, keys
-from tests.campaigns.upgrade.releases import CURRENT, FIRST, VERSIONS, released
+from tests.campaigns.upgrade.releases import CURRENT, FIRST, VERSIONS, before_third, released
+from tests.support.waiting import wait_until
 from tests.system.drills.harness import load
 from tests.system.drills.harness.fleet import DOMAIN
-from tests.system.drills.harness.members import until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -76,7 +76,7 @@ def wait_for_epoch(fleet, number):
         states = [one.status() for one in fleet.sidecars]
         return all(one["state"] == "running" and one["epoch"]["seq"] == number for one in states)
 
-    until(f"all sidecars serve under epoch {number}", is_serving)
+    wait_until(is_serving, f"all sidecars serve under epoch {number}")
 
 
 def build(release, file):
@@ -116,10 +116,13 @@ def test_a_signed_policy_that_reads_the_body_decides_alike_in_both_releases(oper
     wait_for_epoch(fleet, fleet.issue(earlier, *write(fleet, OLD_FORM)))
     expect_alike(gzip="", form="")
     fleet.use(earlier, "halt", *CONFIG, "--scope=model:big", "--reason=test", *keys("halt", 1))
-    until("both have the halt", lambda: all(ask(one, *REQUESTS["halted"]) for one in (old, new)))
+    wait_until(
+        lambda: all(ask(one, *REQUESTS["halted"]) for one in (old, new)), "both have the halt"
+    )
     expect_alike(halted="EG902", other="", gzip="EG902", form="EG902")
 
 
+@before_third
 def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced(operated, earlier):
     fleet, old = operated, operated.sidecar
     fleet.replace(fleet.authority, CURRENT)
@@ -127,7 +130,7 @@ def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced
     new.start()
     fleet.expect_answer("")
     instance = old.status()["instance"]
-    until("the old one reports", lambda: instance in fleet.use(CURRENT, "status", "--fleet"))
+    wait_until(lambda: instance in fleet.use(CURRENT, "status", "--fleet"), "the old one reports")
 
     def expect_refusal(*command):
         refused = fleet.run(*command)
@@ -137,7 +140,7 @@ def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced
 
     def force_and_expect_denial(*command):
         output = fleet.use(CURRENT, *command, "--force", "-o", "json")
-        until("the old sidecar denies", lambda: ask(old, *REQUESTS["other"]))
+        wait_until(lambda: ask(old, *REQUESTS["other"]), "the old sidecar denies")
         return json.loads(output)
 
     halt = ("halt", *CONFIG, "--scope=tool:wipe", "--reason=test", *keys("halt", 1))
@@ -147,8 +150,8 @@ def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced
     expect_refusal(*issue, *write(fleet, NEW_FORM))
 
     epoch = force_and_expect_denial(*issue, *write(fleet, NEW_FORM))["epoch"]
-    until("the new sidecar has the epoch", lambda: new.status()["epoch"]["seq"] == epoch)
-    until("the new sidecar serves", lambda: not ask(new, *REQUESTS["other"]))
+    wait_until(lambda: new.status()["epoch"]["seq"] == epoch, "the new sidecar has the epoch")
+    wait_until(lambda: not ask(new, *REQUESTS["other"]), "the new sidecar serves")
     fleet.expect_epoch(fleet.issue(CURRENT, *write(fleet, OLD_FORM)))
     force_and_expect_denial(*halt)
     # Later beats must not open the old gate again.
@@ -159,7 +162,7 @@ def test_new_fields_are_refused_while_an_old_sidecar_runs_and_close_it_if_forced
         assert ask(old, *REQUESTS["other"])
         return len(beats) > 4
 
-    until("several more beats", has_new_beats)
+    wait_until(has_new_beats, "several more beats")
 
 
 def test_earlier_releases_verify_and_search_a_log_that_names_models_and_tools(operated, earlier):

@@ -6,7 +6,7 @@ import pytest
 
 from tests.campaigns.upgrade.releases import CURRENT
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 
 async def replace_all(fleet, members, release):

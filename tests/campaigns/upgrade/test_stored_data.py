@@ -12,7 +12,7 @@ import pytest
 from tests.campaigns.services.domain import write_policy
 from tests.campaigns.upgrade.operated_fleet import CONFIG
 from tests.campaigns.upgrade.releases import CURRENT, FIRST
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.redis, pytest.mark.slow]
 
@@ -32,13 +32,17 @@ def write_history(fleet, release):
     fleet.check_halt(release)
     in_force = fleet.halt(release)
     fleet.expect_answer("EG901")
-    until("the authority has logged it", lambda: in_force in str(governance_log(fleet, release)))
+    wait_until(
+        lambda: in_force in str(governance_log(fleet, release)), "the authority has logged it"
+    )
     policy, entries = fleet.sidecar.status()["policy"], governance_log(fleet, release)
     return SimpleNamespace(epoch=epoch, halt_id=in_force, policy=policy, entries=entries)
 
 
 def wait_for_second_trust_document(fleet):
-    until("the sidecar has version 2", lambda: fleet.sidecar.status().get("trust_version") == 2)
+    wait_until(
+        lambda: fleet.sidecar.status().get("trust_version") == 2, "the sidecar has version 2"
+    )
 
 
 def governance_log(fleet, release):
@@ -75,7 +79,7 @@ def expect_longer_log(fleet, history):
         return entries if len(entries) > len(history.entries) else None
 
     # A sidecar may obey an order before the authority has logged it.
-    logged = until("the governance log has a new entry", longer_log)
+    logged = wait_until(longer_log, "the governance log has a new entry")
     # What a listing adds from the envelopes may be missing, because they are saved a moment later.
     old = [
         {key: one[key] for key in ("index", "ts", "type", "sha256", "by")}
@@ -116,7 +120,9 @@ def start_from_state_folders(fleet, history, states, earlier):
 
     for process in (*fleet.peers, fleet.authority):
         process.start()
-    until("the peers have the halt", lambda: history.halt_id in fleet.run("halts", "-ojson").out)
+    wait_until(
+        lambda: history.halt_id in fleet.run("halts", "-ojson").out, "the peers have the halt"
+    )
     if earlier.name == FIRST:  # its state folder has the epoch, but not these files
         fleet.use(CURRENT, "policy", "publish", "policy.yaml", "routes.yaml")
     fleet.add_sidecar("chat").start()

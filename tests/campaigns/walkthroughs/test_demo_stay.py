@@ -16,6 +16,8 @@ import yaml
 
 from tests.console.demo.launch import launched
 
+pytestmark = pytest.mark.short_lease
+
 
 def kill_sidecar(demo, name):
     for child in Path(f"/proc/{demo.pid}/task/{demo.pid}/children").read_text().split():

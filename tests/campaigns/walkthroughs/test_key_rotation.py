@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import urlsplit
 
 import msgspec
+import pytest
 
 from sidecar.authority.signing import trust_draft, trust_edits
 from sidecar.cli.options.peer_options import load_trust
@@ -19,6 +20,8 @@ from sidecar.runtime.host import clock, signer
 from tests.campaigns.walkthroughs.terminal import free_port_range
 from tests.support.paths import ROOT
 from tests.support.shell import split_commands
+
+pytestmark = pytest.mark.short_lease
 
 PAGE = (ROOT / "docs/operate/keys.md").read_text()
 CLIENTS = 2

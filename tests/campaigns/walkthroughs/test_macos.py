@@ -11,6 +11,8 @@ from sidecar.deployment.demo.fleet import DemoFleet
 from sidecar.deployment.local_fleet.fleet import running
 from tests.support.paths import ROOT
 
+pytestmark = pytest.mark.short_lease
+
 IMPORT_ALL = """
 import importlib, pkgutil, time, sidecar
 assert not hasattr(time, "CLOCK_BOOTTIME")

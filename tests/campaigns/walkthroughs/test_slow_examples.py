@@ -4,6 +4,8 @@ import pytest
 
 from tests.campaigns.walkthroughs.test_examples import SLOW, TEXTS
 
+pytestmark = pytest.mark.short_lease
+
 COMMANDS = {
     command.partition("#")[0].strip()
     for texts in TEXTS.values()

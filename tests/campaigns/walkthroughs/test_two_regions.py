@@ -10,7 +10,7 @@ from sidecar.deployment.local_fleet import configuration
 from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.deployment.local_fleet.fleet import EPOCH_KEYS, Fleet, running
 
-pytestmark = pytest.mark.redis
+pytestmark = [pytest.mark.redis, pytest.mark.short_lease]
 
 ROOT_KEYS = ("--key", "trust/keys/root-1.key", "--key", "trust/keys/root-2.key")
 PERMITS, DENIES = ("--policy", "policy.yaml"), ("--policy", "policy-2.yaml")

@@ -82,7 +82,7 @@ def go_through_the_first_minute(environment, folder, **variables):
 
 @pytest.fixture(scope="module")
 def dist():
-    """After an earlier `make compiled dist`, as in .ci/run, this builds nothing."""
+    """After an earlier `make compiled dist`, as in .ci/full, this builds nothing."""
     programs.require("cc")
     programs.require("helm")
     with (ROOT / "Makefile").open() as lock:

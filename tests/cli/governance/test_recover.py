@@ -3,7 +3,6 @@
 import json
 import shutil
 import signal
-import time
 
 import pytest
 from click.testing import CliRunner
@@ -21,17 +20,10 @@ from sidecar.core.peers import redis_keys
 from tests.authority.test_run import Authority
 from tests.support import builders
 from tests.support.valkey import HOST
+from tests.support.waiting import wait_until
 from tests.system.integration.harness import LIMIT_S, Hand
 
 pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow]
-
-
-def until(condition):
-    deadline = time.monotonic() + LIMIT_S
-    while not (value := condition()):
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
-    return value
 
 
 class Site:
@@ -54,9 +46,11 @@ class Site:
         """Publish an epoch, and wait until a beat names it and the public files have it."""
         epoch = self.hand.put_epoch()
         self.hand.put(redis_keys.head_key("test"), epoch.sha256.encode())
-        head = until(lambda: (one := self.beat()) and one.epoch.seq == epoch.seq and one.gov_log)
+        head = wait_until(
+            lambda: (one := self.beat()) and one.epoch.seq == epoch.seq and one.gov_log
+        )
         file = self.state / "governance/tiles/checkpoint"
-        until(lambda: file.exists() and int(file.read_text().split("\n")[1]) >= head.size)
+        wait_until(lambda: file.exists() and int(file.read_text().split("\n")[1]) >= head.size)
 
     def beat(self):
         raw = self.hand.clients[0].get(self.hand.beat_key)
@@ -82,7 +76,7 @@ class Site:
             lines = list(self.authority.facts())[before:]
             return [one for one in lines if one.get("fact") == "governance-lost"]
 
-        return until(errors)[0]
+        return wait_until(errors)[0]
 
     def run(self, *words):
         return CliRunner().invoke(governance, [*map(str, words), "--config", str(self.config)])

@@ -9,7 +9,6 @@ import re
 import socket
 import subprocess
 import sys
-import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -21,8 +20,9 @@ from sidecar.deployment.local_fleet.fleet import run_command
 from tests.console import hostile
 from tests.console.browser import NARROW, sideways_overflow, watched_page
 from tests.console.demo.launch import launched
+from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.campaign, pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 WAIT_S = 60
 CHAT = ("POST", "/v1/chat/completions")
@@ -88,14 +88,6 @@ def status(demo):
     return json.loads(send(demo.status_url, "GET", "/v1/state")[1])
 
 
-def until(is_reached):
-    for _ in range(WAIT_S * 20):
-        if is_reached():
-            return
-        time.sleep(0.05)  # another process sends no event
-    pytest.fail("the state was not reached")
-
-
 def paused(demo):
     """Return the role of each paused process."""
     pid, names = demo.process.pid, []
@@ -147,11 +139,11 @@ def test_a_forged_epoch_is_noticed_and_ignored(page, demo):
     epoch = status(demo)["epoch"]
     press(page, "Forge an epoch")
     expect(last_step(page)).to_contain_text("on p3: Signature is not valid (EG601)")
-    until(lambda: "EG601" in status(demo)["causes"])
+    wait_until(lambda: "EG601" in status(demo)["causes"])
     assert status(demo)["epoch"] == epoch
     assert (ask(demo), ask(demo, ("DELETE", "/v1/models"))) == ("permit", "EG204")
     press(page, "Remove the forged epoch")
-    until(lambda: "EG601" not in status(demo)["causes"])
+    wait_until(lambda: "EG601" not in status(demo)["causes"])
 
 
 def test_a_new_policy_denies_the_old_route_and_links_to_the_evidence(page, demo):
@@ -169,7 +161,7 @@ def test_a_new_policy_denies_the_old_route_and_links_to_the_evidence(page, demo)
     page.reload()  # the token outlasts this, too
     page.get_by_role("link", name="Demo", exact=True).click()
     press(page, "Restore the policy")
-    until(lambda: ask(demo, MODELS) == "permit")
+    wait_until(lambda: ask(demo, MODELS) == "permit")
 
 
 def test_a_halt_cuts_the_stream_and_needs_two_keys_to_clear(page, demo):
@@ -209,8 +201,8 @@ def test_one_button_repairs_all_faults_also_if_each_was_caused_twice(page, demo)
     press(page, "Repair everything")
     expect(page.locator("button[data-undo]")).to_have_count(0)
     expect_streaming(page)
-    until(lambda: ask(demo, MODELS) == "permit")
-    until(lambda: status(demo)["causes"] == [])
+    wait_until(lambda: ask(demo, MODELS) == "permit")
+    wait_until(lambda: status(demo)["causes"] == [])
     assert (paused(demo), status(demo)["epoch"]["seq"]) == ([], epoch + 2)
 
 

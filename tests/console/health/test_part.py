@@ -13,7 +13,7 @@ from tests.console import hostile
 from tests.console.browser import NARROW, sideways_overflow
 from tests.console.reports import Reports
 
-pytestmark = pytest.mark.campaign
+pytestmark = [pytest.mark.campaign, pytest.mark.short_lease]
 
 ALL_SERVE = "2 of 2 sidecars serve."
 

@@ -12,17 +12,12 @@ from sidecar.console.lineage.index import Index
 from sidecar.console.lineage.status import Status
 from sidecar.console.server.answers import ApiError
 from tests.console.records import write_logs
+from tests.support.waiting import until
 
 
 @pytest.fixture
 def written(tmp_path):
     return write_logs(tmp_path / "logs", 400, logs=2)
-
-
-async def until(is_true):
-    async with asyncio.timeout(60):
-        while not is_true():
-            await asyncio.sleep(0.01)
 
 
 @asynccontextmanager

@@ -16,8 +16,9 @@ from sidecar.console.report import form, jobs, maker, part
 from sidecar.console.report.messages import Status, Task
 from tests.audit_report.builders import Authority, Pod
 from tests.console import hostile
-from tests.console.server.served import BEARER, WITH_TOKEN, serve, until
+from tests.console.server.served import BEARER, WITH_TOKEN, serve
 from tests.support.builders import NOW
+from tests.support.waiting import until
 
 ROUTES = ("/api/report", "/report?make=1")
 

@@ -104,10 +104,3 @@ async def next_event(response):
             name, data = (line.partition(": ")[2] for line in text.split("\n")[:2])
             return name, json.loads(data)
     return None
-
-
-async def until(is_true):
-    """Wait for a change that sends no event."""
-    async with asyncio.timeout(WAIT_S):
-        while not is_true():
-            await asyncio.sleep(0.005)

@@ -7,7 +7,8 @@ from aiohttp import web
 
 from sidecar.console.server import connections, events, streams, work
 from sidecar.console.server.context import Part
-from tests.console.server.served import next_event, serve, until
+from tests.console.server.served import next_event, serve
+from tests.support.waiting import until
 
 STREAM = "/api/events?topics=n"
 OPEN = "epochgate_console_streams"

@@ -18,7 +18,7 @@ from sidecar.deployment.demo.client import Client, Stream, _message, _read_event
 from sidecar.deployment.demo.fleet import DemoFleet
 from sidecar.runtime.config import read
 
-pytestmark = pytest.mark.campaign
+pytestmark = [pytest.mark.campaign, pytest.mark.short_lease]
 
 DEMO_S = 300  # on a busy machine
 

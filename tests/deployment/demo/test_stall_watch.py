@@ -10,7 +10,7 @@ import pytest
 from sidecar.deployment.demo import stall_watch
 from sidecar.deployment.local_fleet import processes
 from sidecar.deployment.local_fleet.peer import Peer
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -33,7 +33,7 @@ def watched(tmp_path, monkeypatch):
 def test_a_process_that_does_not_answer_is_named_while_it_still_stalls(watched):
     watch, peer = watched
     with processes.paused(peer):
-        until("a stall", lambda: watch.take_stall().startswith("peer p1 stalled for "))
+        wait_until(lambda: watch.take_stall().startswith("peer p1 stalled for "), "a stall")
 
 
 def test_a_pause_by_the_demo_is_no_stall_but_its_end_by_another_program_is_noticed(watched):
@@ -42,5 +42,5 @@ def test_a_pause_by_the_demo_is_no_stall_but_its_end_by_another_program_is_notic
     time.sleep(1.3)  # longer than a stall
     assert "peer p1" not in watch.take_stall()
     peer.send(signal.SIGCONT)
-    until("the answer of the peer", lambda: watch.was_resumed)
+    wait_until(lambda: watch.was_resumed, "the answer of the peer")
     assert watch.take_stall()

@@ -5,7 +5,7 @@ import pytest
 from sidecar.deployment.local_fleet.configuration import Timing
 from sidecar.deployment.local_fleet.fleet import Fleet
 
-TIMING = Timing(ttl=1500, skew=100, interval=200, publish=100, poll=50, timeout=150)
+TIMING = Timing(ttl=60_000, skew=100, interval=200, publish=100, poll=50, timeout=3000)
 
 
 @pytest.fixture(scope="package")

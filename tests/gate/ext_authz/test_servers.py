@@ -19,7 +19,8 @@ from sidecar.runtime.process.start_error import StartError
 from tests.campaigns.upgrade.releases import FIRST, released
 from tests.gate.ext_authz.adapters import CHECK, Request, decode, read_reply
 from tests.gate.proxy.world import Client
-from tests.system.integration.harness import HOST, LIMIT_S
+from tests.support.waiting import until
+from tests.system.integration.harness import HOST
 
 pytestmark = pytest.mark.campaign
 
@@ -32,12 +33,6 @@ def listen(world, **keys):
     document = yaml.safe_load(path.read_text())
     document["spec"]["listen"] = {"status": ANY, **keys}
     path.write_text(yaml.safe_dump(document))
-
-
-async def until(holds):
-    async with asyncio.timeout(LIMIT_S):
-        while not await holds():
-            await asyncio.sleep(0.01)
 
 
 class Proxy:

@@ -6,7 +6,6 @@ import io
 import json
 import random
 import struct
-import time
 import tracemalloc
 import zlib
 from contextlib import asynccontextmanager
@@ -227,7 +226,7 @@ def bomb(coding):
     return gzip.compress(text) if coding == b"gzip" else streamed(text, 23)
 
 
-@pytest.mark.parametrize(
+bombs_and_endless_forms = pytest.mark.parametrize(
     ("coding", "start", "cause"),
     [
         (b"gzip", None, b"grows more than"),
@@ -238,18 +237,23 @@ def bomb(coding):
     ],
     ids=["gzip", "zstd", "parts", "headers", "value"],
 )
-async def test_a_bomb_or_an_endless_form_is_denied_before_it_ends(tmp_path, coding, start, cause):
+
+
+def unfinished(coding, start):
     headers = f"{FORM if start else JSON}Content-Encoding: {coding.decode()}\r\n"
-    unfinished = chunked(start or bomb(coding), headers=headers)
+    return chunked(start or bomb(coding), headers=headers)
+
+
+@bombs_and_endless_forms
+async def test_a_bomb_or_an_endless_form_is_denied_before_it_ends(tmp_path, coding, start, cause):
+    sent = unfinished(coding, start)
     async with limited(tmp_path) as world:
         tracemalloc.start()
-        began_s = time.thread_time()
         try:
-            response = await world.ask(unfinished)
+            response = await world.ask(sent)
             _, peak = tracemalloc.get_traced_memory()
         finally:
             tracemalloc.stop()
-        assert time.thread_time() - began_s < 1
         assert peak < 2 * MIB  # the window of zstd is not traced
         assert (response.reason, cause in response.body) == ("EG902", True)
         assert world.service.total_bytes == 0

@@ -3,7 +3,7 @@
 import asyncio
 import io
 import shutil
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
@@ -25,6 +25,7 @@ from sidecar.runtime.sync.witness_client import WitnessClient, open_session
 from sidecar.runtime.telemetry import logs
 from tests.audit.journals import KEY, ORIGIN, SIGNER, make_journal, write_checkpoint
 from tests.support import builders, witnesses
+from tests.support.waiting import until
 from tests.support.witnesses import RunningWitness
 
 KEYS = [key.public for key in builders.signers(Role.WITNESS, 3)]
@@ -77,11 +78,6 @@ class Rig:
         made = await self.stack.enter_async_context(witnesses.serving(folder, number))
         made.known[ORIGIN] = SIGNER.public
         return made
-
-
-async def until(true: Callable[[], bool]) -> None:
-    while not true():
-        await asyncio.sleep(0.005)
 
 
 @pytest.fixture(scope="module")

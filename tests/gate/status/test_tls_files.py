@@ -2,8 +2,8 @@ from sidecar.gate.status.tls_files import TlsFileWatch
 from sidecar.runtime.config.credential_files import ServerTls, TlsFiles, UpstreamTls
 from sidecar.runtime.config.sections import Proxy
 from sidecar.runtime.process import tls_renewal
-from tests.runtime.process.test_tls_renewal import until
 from tests.support.tls import Authority
+from tests.support.waiting import until
 
 
 async def test_broken_files_are_a_problem_and_the_dates_in_use_stay(tmp_path, monkeypatch):

@@ -7,7 +7,6 @@ import resource
 import signal
 import socket
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
@@ -32,17 +31,12 @@ from sidecar.runtime.host import clock
 from sidecar.runtime.process.cpu_count import CpuLimits
 from tests.runtime.config import builders as config_builders
 from tests.support import builders
+from tests.support.waiting import until
 from tests.system.integration.harness import HOST, LIMIT_S, TTL_MS, World
 
 pytestmark = [pytest.mark.campaign, pytest.mark.sidecar(workers=2)]
 
 PARENT_KEY = bytes(range(32))
-
-
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(LIMIT_S):
-        while not holds():
-            await asyncio.sleep(0.01)
 
 
 async def pids(world: World) -> list[int]:
@@ -243,6 +237,7 @@ async def test_the_log_of_a_killed_worker_is_shown_until_its_successor_continues
                 break
 
 
+@pytest.mark.short_lease
 async def test_workers_deny_once_the_lease_of_a_frozen_follower_expires_and_resume_later(
     world: World,
 ) -> None:
@@ -266,6 +261,7 @@ async def test_workers_deny_once_the_lease_of_a_frozen_follower_expires_and_resu
     await world.until(200)
 
 
+@pytest.mark.short_lease
 async def test_workers_outlive_a_killed_follower_only_until_their_lease_expires(
     world: World,
 ) -> None:

@@ -9,10 +9,10 @@ from sidecar.kubernetes.injector import config
 from sidecar.kubernetes.injector.run import run_injector
 from sidecar.runtime.config.problem import ConfigError
 from sidecar.runtime.process.start_error import StartError
-from tests.campaigns.kubernetes.api import until
 from tests.kubernetes.injector.process import review, running_injector
 from tests.kubernetes.injector.samples import TEMPLATE_TEXT, pod
 from tests.support.tls import Authority
+from tests.support.waiting import wait_until
 
 CONFIG = """\
 kind: InjectorConfig
@@ -68,7 +68,7 @@ def test_it_takes_a_new_certificate_while_it_runs_and_serves_while_it_drains(fil
         injector.wait_for("credentials_kept")
         assert ask(first)
         second.issue("server")
-        until(lambda: ask(second), "the new certificate", seconds=20)
+        wait_until(lambda: ask(second), "the new certificate", limit_s=20)
         assert not ask(first)
 
         injector.process.terminate()

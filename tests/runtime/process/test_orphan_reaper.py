@@ -4,14 +4,14 @@ import os
 import signal
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from sidecar.runtime.telemetry import logs
 from tests.support.valkey import ValkeyServer
+from tests.support.waiting import wait_until
 from tests.system.integration.harness import LIMIT_S, Hand, Sidecar
 
 APART = ("unshare", "--pid", "--fork", "--mount-proc", "--kill-child")
@@ -32,13 +32,6 @@ class _Nowhere(ValkeyServer):
 
     def __init__(self, port: int) -> None:
         self.port = port
-
-
-def until(holds: Callable[[], bool]) -> None:
-    ends = time.monotonic() + LIMIT_S
-    while not holds():
-        assert time.monotonic() < ends, "it took too long"
-        time.sleep(0.01)
 
 
 def children(parent: int) -> dict[int, str]:
@@ -63,7 +56,7 @@ class First:
                 [*APART, sys.executable, "-m", "sidecar", "run", *map(str, arguments)],
                 stdout=log, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL,
             )  # fmt: skip
-        until(lambda: children(self._unshare.pid) != {})
+        wait_until(lambda: children(self._unshare.pid) != {})
         (self.pid,) = children(self._unshare.pid)
 
     def is_sleeping(self) -> bool:
@@ -97,7 +90,7 @@ def test_a_signal_during_the_start_ends_the_process_at_once(role: str, tmp_path:
     try:
         with config.open("w"):  # both sides are open now: it is reading, and nothing comes
             # Python would handle a signal that comes just before the read only after the read.
-            until(first.is_sleeping)
+            wait_until(first.is_sleeping)
             assert first.end() == 0
     finally:
         first.close()
@@ -120,16 +113,16 @@ def test_orphans_are_reaped_and_exit_codes_of_workers_are_kept(
     def events(name: str) -> list[dict[str, object]]:
         return [fact for fact in sidecar.facts() if fact["event"] == name]
 
-    until(lambda: len(events(logs.WORKER_STARTED)) == 2)
+    wait_until(lambda: len(events(logs.WORKER_STARTED)) == 2)
     workers = children(first.pid)
     assert len(workers) == 2
     # What a probe does: a shell that ends before a command that it has started.
     probe = ("nsenter", "--target", str(first.pid), "--pid", "sh", "-c", "sleep 0.1 & sleep 0.1 &")
     subprocess.run(probe, check=True)
-    until(lambda: len(children(first.pid)) == 4)
-    until(lambda: children(first.pid).keys() == workers.keys())
+    wait_until(lambda: len(children(first.pid)) == 4)
+    wait_until(lambda: children(first.pid).keys() == workers.keys())
     os.kill(min(workers), signal.SIGKILL)
-    until(lambda: events(logs.WORKER_ENDED) != [])
+    wait_until(lambda: events(logs.WORKER_ENDED) != [])
     assert events(logs.WORKER_ENDED)[0]["status"] == -signal.SIGKILL
-    until(lambda: len(events(logs.WORKER_STARTED)) == 3)
+    wait_until(lambda: len(events(logs.WORKER_STARTED)) == 3)
     assert first.end() == 0

@@ -5,7 +5,7 @@ import io
 import json
 import os
 import signal
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -16,6 +16,7 @@ from sidecar.runtime.host import credentials
 from sidecar.runtime.process import signals
 from sidecar.runtime.process.signals import Shutdown
 from sidecar.runtime.telemetry import logs
+from tests.support.waiting import until
 from tests.system.integration.harness import HOST, LIMIT_S, World
 
 pytestmark = pytest.mark.campaign
@@ -30,12 +31,6 @@ def both(**settings: object) -> pytest.MarkDecorator:
         pytest.param(marks=pytest.mark.sidecar(**each), id=name) for name, each in crowds.items()
     ]
     return pytest.mark.parametrize((), marked)
-
-
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(LIMIT_S):
-        while not holds():
-            await asyncio.sleep(0.01)
 
 
 async def group(world: World) -> list[int]:

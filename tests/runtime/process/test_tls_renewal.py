@@ -1,5 +1,3 @@
-import asyncio
-
 import pytest
 import trustme
 
@@ -7,6 +5,7 @@ from sidecar.runtime.config import tls_keys
 from sidecar.runtime.config.credential_files import ServerTls
 from sidecar.runtime.process import tls_renewal
 from sidecar.runtime.process.start_error import StartError
+from tests.support.waiting import until
 
 
 def write_pair(folder, *, key_of=None):
@@ -21,12 +20,6 @@ def swap(link, folder):
     """Replace all files at once, as the kubelet does."""
     link.with_name("next").symlink_to(folder)
     link.with_name("next").replace(link)
-
-
-async def until(condition):
-    async with asyncio.timeout(10):
-        while not condition():
-            await asyncio.sleep(0.005)
 
 
 async def test_a_broken_pair_keeps_the_context_and_a_good_one_replaces_it(tmp_path, monkeypatch):

@@ -10,11 +10,11 @@ from sidecar.runtime.process import trust_file
 from sidecar.runtime.process.start_error import StartError
 from tests.gate.lease.test_follower import MARKS
 from tests.gate.test_expiry import logged, shown
-from tests.runtime.process.test_signals import until
 from tests.runtime.telemetry.test_logs import Lines
 from tests.support import builders, rotation
 from tests.support.paths import ROOT
 from tests.support.saved_forms import each_json_form
+from tests.support.waiting import until
 
 FIRST = builders.make_trust()
 SECOND = rotation.make_successor(FIRST)

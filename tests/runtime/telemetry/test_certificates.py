@@ -18,10 +18,10 @@ from sidecar.runtime.host import clock, credentials, x509
 from sidecar.runtime.telemetry import certificates, expiry_watch
 from sidecar.runtime.telemetry.certificates import TlsServer
 from tests.runtime.config import builders as config_builders
-from tests.runtime.process.test_signals import until
 from tests.runtime.telemetry.test_logs import Lines
 from tests.support import builders, rotation, tls
 from tests.support.valkey import HOST
+from tests.support.waiting import until
 
 TODAY = datetime.now(UTC).replace(microsecond=0)
 CA = trustme.CA()

@@ -18,18 +18,17 @@ def result(worse=None, value=0.6, low=0.1):
 
 
 @pytest.mark.parametrize(
-    ("runs", "found"),
+    ("run", "found"),
     [
-        ([result(FIRST, value=0.5)], set()),
-        ([result(FIRST, low=-0.1)], set()),
-        ([result(FIRST), result(BETWEEN)], set()),
-        ([result(BETWEEN), result(BETWEEN)], {BETWEEN}),
-        ([result(CPU_ROW, value=0.19)], set()),
-        ([result(CPU_ROW, value=0.21)] * 2, {CPU_ROW}),
+        (result(FIRST, value=0.5), set()),
+        (result(FIRST, low=-0.1), set()),
+        (result(BETWEEN), {BETWEEN}),
+        (result(CPU_ROW, value=0.19), set()),
+        (result(CPU_ROW, value=0.21), {CPU_ROW}),
     ],
 )
-def test_a_regression_is_large_certain_and_seen_twice(runs, found):
-    assert latency.confirmed(iter(runs).__next__) == found
+def test_a_regression_is_large_and_certain(run, found):
+    assert latency.regressions(run) == found
 
 
 def test_the_page_shows_the_stored_results_and_the_plot_has_a_dot_for_each_pair():

@@ -28,11 +28,10 @@ def main(words):
         description=__doc__,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    jobs = 2 * len(os.sched_getaffinity(0))
+    jobs = len(os.sched_getaffinity(0))  # more would take CPU time from each other's leases
     parser.add_argument("names", nargs="*", metavar="NAME", help="runbook entry or single drill")
     parser.add_argument("--list", action="store_true", help="list the drills and run none")
     parser.add_argument("--jobs", type=int, default=jobs, help=f"drills at a time ({jobs})")
-    parser.add_argument("--once", action="store_true", help="do not repeat a drill that failed")
     parser.add_argument("--keep", type=Path, metavar="FOLDER", help="run the fleets here")
     parser.add_argument("--save", type=Path, metavar="FILE", help="write the table to this file")
     chosen = parser.parse_args(words)
@@ -43,12 +42,14 @@ def main(words):
     with tempfile.TemporaryDirectory(prefix="epochgate-drills-") as temporary:
         base = (chosen.keep or Path(temporary)).resolve()
         base.mkdir(parents=True, exist_ok=True)
-        results = runner.run(selected, base, chosen.jobs, repeats=not chosen.once)
+        results = runner.run(selected, base, chosen.jobs)
     lines = [*runner.table(results), LEGEND]
     long_run.say(*lines)
     if chosen.save:
         chosen.save.write_text("\n".join(lines) + "\n")
-    return int(any(result.figures.problems for result in results))
+    if failed := " ".join(result.script.name for result in results if result.figures.problems):
+        long_run.say(f'again: make drills ARGS="--keep build/drills {failed}"')
+    return int(bool(failed))
 
 
 def _select(parser, names):

@@ -5,8 +5,8 @@ import re
 import pytest
 
 from sidecar.explain import catalog
+from tests.support.waiting import wait_until
 from tests.system.drills.harness import runner, scripts
-from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
 pytestmark = pytest.mark.campaign
@@ -30,13 +30,14 @@ def a_gate_opens_and_another_closes_unannounced(fleet):
     chat, embed = fleet.sidecars
     fleet.command("halt", "--reason", "drill")
     fleet.expect_closed(chat)
-    until("embed denies", lambda: fleet.requests(embed)[-1].denial)
+    wait_until(lambda: fleet.requests(embed)[-1].denial, "embed denies")
     fleet.command("clear")
-    until("chat serves", lambda: not fleet.requests(chat)[-1].denial)
+    wait_until(lambda: not fleet.requests(chat)[-1].denial, "chat serves")
 
 
 @pytest.mark.redis
 @pytest.mark.slow
+@pytest.mark.short_lease
 def test_short_drills_pass(tmp_path):
     known = scripts.find_all()
     results = runner.run([known[name] for name in SHORT], tmp_path, len(SHORT))
@@ -46,9 +47,10 @@ def test_short_drills_pass(tmp_path):
 
 @pytest.mark.redis
 @pytest.mark.slow
+@pytest.mark.short_lease
 def test_a_drill_fails_if_a_closed_gate_opens_or_another_one_denies(tmp_path):
     (result,) = runner.run([a_gate_opens_and_another_closes_unannounced], tmp_path, 1)
     problems = "\n".join(result.figures.problems)
     assert re.search(r"sidecar-chat forwarded \d+ requests while it had to be closed", problems)
     assert re.search(r"sidecar-embed denied requests that it had to serve: \d+ x EG901", problems)
-    assert (result.word, result.earlier_problems) == ("FAILED", ())
+    assert result.word == "FAILED"

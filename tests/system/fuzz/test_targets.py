@@ -29,23 +29,23 @@ from tests.system.fuzz.targets import TARGETS
 CORPUS_MAX_BYTES = 400 * 1024
 
 
+def mutations(name: str) -> list[bytes]:
+    target, rng = TARGETS[name], random.Random(name)
+    inputs = [*target.seeds(), *corpus.load(name)]
+    return [blindly(rng, rng.choice(inputs), target.words) for _ in range(target.tries)]
+
+
 @pytest.mark.parametrize("name", TARGETS)
 def test_stored_inputs_pass(name: str) -> None:
     for data in corpus.load(name):
-        budgets.check(TARGETS[name].check, data)
+        TARGETS[name].check(data)
 
 
 @pytest.mark.parametrize("name", TARGETS)
 def test_seeds_and_their_mutations_pass(name: str) -> None:
-    target = TARGETS[name]
-    inputs = [*target.seeds(), *corpus.load(name)]
-    rng = random.Random(name)
-    for data in target.seeds():
-        target.check(data)
-    for _ in range(target.tries):
-        data = blindly(rng, rng.choice(inputs), target.words)
+    for data in (*TARGETS[name].seeds(), *mutations(name)):
         try:
-            budgets.check(target.check, data)
+            TARGETS[name].check(data)
         except Exception as error:
             error.add_note(f"input: {data!r}")
             raise

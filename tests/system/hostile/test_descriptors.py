@@ -99,7 +99,6 @@ def cpu_ticks(pid: int) -> int:
 
 
 @pytest.mark.campaign
-@pytest.mark.trust(ttl_ms=10_000)
 async def test_a_flood_never_uses_the_last_file_descriptor(
     limited: World, idle: Callable[[], None]
 ) -> None:
@@ -119,7 +118,6 @@ async def test_a_flood_never_uses_the_last_file_descriptor(
 
 
 @pytest.mark.campaign
-@pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [256], indirect=True)
 async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
     limited: World,
@@ -139,7 +137,6 @@ async def test_connections_to_the_status_port_leave_descriptors_for_the_rest(
 
 
 @pytest.mark.campaign
-@pytest.mark.trust(ttl_ms=10_000)
 @pytest.mark.parametrize("limited", [700], indirect=True)
 async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: World) -> None:
     """Each client has its connection, one to the service from its first request, and a file."""

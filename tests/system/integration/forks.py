@@ -98,6 +98,18 @@ class Forks:
             socket.send_fds(self._channel, [request.encode()], files)
         return Forked(ours)
 
+    def run(self, arguments, folder, limit_s):
+        """Run a command to its end, and return its exit status, output and errors."""
+        with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
+            child = self.start([str(word) for word in arguments], output, errors, folder)
+            try:
+                status = child.wait(limit_s)
+            finally:
+                child.kill()
+            for file in (output, errors):
+                file.seek(0)
+            return status, output.read().decode(), errors.read().decode()
+
     def close(self):
         """End the server; its forks go on."""
         self._channel.close()
@@ -125,11 +137,7 @@ def forked_fleets(*modules):
         return spawn(command, output)
 
     def run_fork(folder, *arguments):
-        with tempfile.TemporaryFile() as output, tempfile.TemporaryFile() as errors:
-            status = forks.start(arguments, output, errors, folder).wait(fleet.COMMAND_S)
-            for file in (output, errors):
-                file.seek(0)
-            return fleet.Finished(status, output.read().decode(), errors.read().decode())
+        return fleet.Finished(*forks.run(arguments, folder, fleet.COMMAND_S))
 
     with closing(forks), pytest.MonkeyPatch.context() as patch:
         patch.setattr(processes, "spawn", spawn_fork)

@@ -16,7 +16,6 @@ import subprocess
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -37,9 +36,9 @@ from tests.support.valkey import HOST, ValkeyServer
 from tests.system.integration.covering import Covering  # noqa: TC001 - read where tests look
 from tests.system.integration.forks import Forked, Forks
 
-TTL_MS = 1_500
+TTL_MS = 1_500  # of tests with the marker `short_lease`
+LONG_TTL_MS = 60_000  # above LIMIT_S, so a test that waits for expiry without that marker fails
 SKEW_MS = 200
-TIMING = Timing(ttl=TTL_MS, skew=SKEW_MS, poll=50, timeout=150)
 BEAT_S = 0.1
 LIMIT_S = 45.0  # for anything that a test waits for, on a busy machine
 
@@ -51,12 +50,12 @@ class Hand:
 
     Args:
         valkeys: The peers.
-        ttl_ms: Life of leases. A test that expects no denial on a busy machine needs a longer one.
+        ttl_ms: Life of leases.
         trust_changes: Fields of the trust document to replace.
     """
 
     def __init__(
-        self, valkeys: tuple[ValkeyServer, ...], *, ttl_ms: int = TTL_MS, **trust_changes: Any
+        self, valkeys: tuple[ValkeyServer, ...], *, ttl_ms: int = LONG_TTL_MS, **trust_changes: Any
     ) -> None:
         self.ttl_ms = ttl_ms
         now = clock.now().wall
@@ -257,7 +256,8 @@ class Sidecar:
             {"id": f"p{index}", "url": f"redis://{HOST}:{valkey.port}/0"}
             for index, valkey in enumerate(hand.valkeys, start=1)
         ]
-        spec = configuration.sidecar_spec("state", peers, replace(TIMING, ttl=hand.ttl_ms), {
+        timing = Timing(ttl=hand.ttl_ms, skew=SKEW_MS, poll=50, timeout=hand.ttl_ms // 10)
+        spec = configuration.sidecar_spec("state", peers, timing, {
             "service": "chat", "trust": {"file": "trust.json"},
         })  # fmt: skip
         for path, value in changes.items():

@@ -51,7 +51,6 @@ def take_pruned_permits(world, copies):
 
 
 @produces(Reason.AUDIT_BUDGET_FULL)
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit=SMALL, workers=2)
 async def test_without_a_sink_the_gate_closes_until_the_log_is_archived(world, tmp_path):
     await world.open()
@@ -82,7 +81,6 @@ async def test_without_a_sink_the_gate_closes_until_the_log_is_archived(world, t
     take_pruned_permits(world, [json.loads(line) for log in logs for line in segments.lines(log)])
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit={**SMALL, "sinks": [{"name": "out", "kind": "stdout"}]})
 async def test_with_a_sink_no_request_is_denied_and_no_record_is_lost(world):
     await world.open()
@@ -95,7 +93,6 @@ async def test_with_a_sink_no_request_is_denied_and_no_record_is_lost(world):
     take_pruned_permits(world, copies)
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit={"segmentSize": "1MiB", "diskBudget": "64MiB"}, workers=2)
 async def test_status_and_a_metric_say_when_the_budget_will_be_used_up(world):
     async def is_soon():
@@ -109,6 +106,7 @@ async def test_status_and_a_metric_say_when_the_budget_will_be_used_up(world):
     assert re.search(r"warning: at the present rate .* budget in \d+ (minutes|hours); the", shown)
 
 
+@pytest.mark.short_lease
 async def test_the_pod_stays_ready_with_the_reason_during_an_outage_and_a_halt(world):
     await world.open()
     await world.hand.stop()

@@ -75,7 +75,6 @@ def told_service(world):
 
 
 @pytest.mark.parametrize("version", ["1.1", "2"])
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(tls=TLS)
 async def test_the_halt_of_a_tenant_stops_only_the_holder_of_its_certificate(
     world, tmp_path, version
@@ -107,7 +106,6 @@ async def test_the_halt_of_a_tenant_stops_only_the_holder_of_its_certificate(
     assert ends[-3:] == ["permit", "abort", "deny"]
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(tls=TLS, listen__mirror=True)
 @pytest.mark.parametrize("version", ["1.1", "2"])
 async def test_a_mirror_does_not_take_the_proxy_in_front_of_it_for_the_caller(

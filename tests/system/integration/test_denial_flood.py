@@ -41,7 +41,6 @@ def denials(world):
     return sum(one.get("decision") == "deny" for one in records), counted
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit=SMALL)
 async def test_denials_beyond_their_share_are_counted_also_after_a_restart(world, tmp_path):
     await world.open()
@@ -63,7 +62,6 @@ async def test_denials_beyond_their_share_are_counted_also_after_a_restart(world
     await command(world, "audit", "verify", "state/audit", release=first)
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit=SMALL, workers=2)
 async def test_a_flood_during_a_halt_does_not_keep_the_workers_closed(world):
     await world.open()
@@ -75,7 +73,6 @@ async def test_a_flood_during_a_halt_does_not_keep_the_workers_closed(world):
     assert (audit["low_space_logs"], audit["full_logs"]) == (0, 0)
 
 
-@pytest.mark.trust(ttl_ms=20_000)
 @pytest.mark.sidecar(audit=SMALL, listen={"authz": {"http": f"{HOST}:{free_port()}"}})
 async def test_denials_through_external_authorization_have_the_same_share(world):
     await world.open()

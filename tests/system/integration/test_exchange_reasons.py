@@ -3,18 +3,17 @@
 import asyncio
 import json
 import re
-from collections.abc import Callable
 from contextlib import suppress
 
 import pytest
 
 from sidecar.core.reason import Reason
 from tests.support import builders
-from tests.system.integration.harness import HOST, LIMIT_S, World
+from tests.support.waiting import until
+from tests.system.integration.harness import HOST, World
 from tests.system.integration.reasons import produces
 
 # The upstream shares an event loop with the authority, and can block it for over a second.
-pytestmark = pytest.mark.trust(ttl_ms=20_000)
 POST = b"POST /v1/chat/completions HTTP/1.1\r\nHost: model\r\n"
 
 
@@ -33,12 +32,6 @@ async def raw(world: World, *pieces: bytes, wait_s: float = 10.0) -> tuple[int, 
         writer.close()
     reason = re.search(rb"x-epochgate-reason: (\w+)", answer, re.IGNORECASE)
     return int(answer.split()[1]), reason[1].decode() if reason else "", answer
-
-
-async def until(holds: Callable[[], bool]) -> None:
-    async with asyncio.timeout(LIMIT_S):
-        while not holds():
-            await asyncio.sleep(0.01)
 
 
 @pytest.fixture

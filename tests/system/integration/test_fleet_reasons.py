@@ -99,6 +99,7 @@ async def test_freshness_by_nonce_and_clock_gives_a_lease(world: World) -> None:
 
 @produces(Reason.NONCE_MISSING)
 @pytest.mark.parametrize("freshness", ["nonce", "both"])
+@pytest.mark.short_lease
 async def test_a_sidecar_without_covered_reports_is_contained_within_the_ttl(
     world: World, freshness: str
 ) -> None:
@@ -130,6 +131,7 @@ async def test_invalid_proofs_give_no_lease(world: World) -> None:
 
 
 @pytest.mark.sidecar(**NONCE)
+@pytest.mark.short_lease
 async def test_one_peer_with_forged_proofs_causes_no_denial(world: World) -> None:
     cover = covered(world)
     cover.lie = lambda peer, proof: forged(peer, proof) if peer == 0 else proof
@@ -217,6 +219,7 @@ async def test_an_acknowledgement_of_a_foreign_report_is_reported(world: World) 
 
 
 @produces(Reason.FLEET_DIVERGENCE)
+@pytest.mark.short_lease
 async def test_a_diverged_fleet_is_contained_if_the_epoch_sets_a_limit(world: World) -> None:
     cover = covered(world, **demands(max_diverged=0))
     cover.said = {"diverged": 3}
@@ -242,6 +245,7 @@ async def test_two_epochs_without_a_quorum_give_no_lease(
 
 
 @produces(Reason.FAST_FORWARD)
+@pytest.mark.short_lease
 async def test_a_beat_with_an_impossibly_high_number_gives_no_lease(world: World) -> None:
     """Otherwise, a stolen key could use up the numbers of a stream."""
     await world.open()
@@ -292,6 +296,7 @@ async def test_a_step_of_the_wall_clock_ends_the_lease(world: World, stepping: P
 
 
 @pytest.mark.sidecar(**NONCE)
+@pytest.mark.short_lease
 async def test_a_step_of_the_wall_clock_does_not_affect_freshness_by_nonce(
     world: World, stepping: Path
 ) -> None:
@@ -319,6 +324,7 @@ async def test_a_wall_clock_before_the_stored_time_gives_no_lease(world: World) 
 
 
 @produces(Reason.SUSPEND_GAP)
+@pytest.mark.short_lease
 async def test_a_paused_process_gives_up_its_lease(world: World) -> None:
     await world.open()
     await world.hand.stop()

@@ -258,6 +258,7 @@ async def test_a_hold_of_one_worker(world: World) -> None:
 
 
 @pytest.mark.sidecar(drain={"delay": "0ms"})
+@pytest.mark.short_lease
 async def test_an_ended_sidecar_is_silent_and_says_whether_it_was_shut_down(world: World) -> None:
     await world.open()
     world.sidecar.end()
@@ -271,6 +272,7 @@ async def test_an_ended_sidecar_is_silent_and_says_whether_it_was_shut_down(worl
     assert any(line.startswith("no new report from chat-") for line in view["problems"])
 
 
+@pytest.mark.short_lease
 async def test_a_silent_authority_is_named_and_the_peers_are_not(world: World) -> None:
     await world.open()
     await world.hand.stop()
@@ -286,6 +288,7 @@ async def test_a_silent_authority_is_named_and_the_peers_are_not(world: World) -
     assert any(fact["event"] == "authority_state" for fact in world.sidecar.facts())
 
 
+@pytest.mark.short_lease
 async def test_a_peer_that_gets_no_beats_is_named_and_the_authority_is_not(world: World) -> None:
     await world.open()
     world.hand.mutate = lambda index, raw: None if index == 1 else raw
@@ -294,6 +297,7 @@ async def test_a_peer_that_gets_no_beats_is_named_and_the_authority_is_not(world
     assert any(line.startswith("peer p2 fails for all sidecars") for line in view["problems"])
 
 
+@pytest.mark.short_lease
 async def test_a_clock_that_is_ahead_is_named(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -179,6 +179,7 @@ def knock(uid: int, host: str, port: int) -> bool:
 
 
 @redirected
+@pytest.mark.short_lease
 async def test_connections_to_the_service_pass_under_the_gate(world: World, net: Net) -> None:
     await opened(world, net)
     before = len(world.service.seen)

@@ -69,7 +69,6 @@ async def blocks_after(world: World, beats: int) -> int:
     return int(lines[0].split()[1])
 
 
-@pytest.mark.trust(ttl_ms=60_000)
 @pytest.mark.sidecar(sync__poll="10ms")
 async def test_rounds_epochs_and_new_connections_leave_nothing_behind(world: World) -> None:
     world.sidecar.program = ("-c", PROGRAM, "run", "sidecar")

@@ -16,7 +16,7 @@ from sidecar.core.reason import Reason
 from tests.gate.proxy.test_nginx import CONFIG, NGINX
 from tests.support import builders
 from tests.support.paths import ROOT
-from tests.system.integration.harness import LIMIT_S
+from tests.support.waiting import until
 from tests.system.integration.reasons import produces
 
 LOCATIONS = re.search(
@@ -32,12 +32,6 @@ async def open_mirror(world):
     await world.until(503, "EG908")
 
 
-async def until(condition):
-    async with asyncio.timeout(LIMIT_S):
-        while not await condition():
-            await asyncio.sleep(0.01)
-
-
 def replay(world, *options):
     arguments = ["replay", "--audit", str(world.sidecar.journal), "-o", "json", *map(str, options)]
     return json.loads(CliRunner().invoke(policy, arguments).stdout)
@@ -45,7 +39,6 @@ def replay(world, *options):
 
 @produces(Reason.MIRROR_ONLY)
 @pytest.mark.sidecar(listen__mirror=True, workers=2)
-@pytest.mark.trust(ttl_ms=20_000)
 async def test_a_mirror_says_what_it_is_and_counts_no_permits_and_no_denials(world):
     await open_mirror(world)
 
@@ -66,7 +59,6 @@ async def test_a_mirror_says_what_it_is_and_counts_no_permits_and_no_denials(wor
 
 @pytest.mark.skipif(not Path(NGINX).exists(), reason="needs nginx")
 @pytest.mark.sidecar(listen__mirror=True)
-@pytest.mark.trust(ttl_ms=20_000)
 async def test_copies_from_nginx_are_reported_and_do_not_reach_the_service(world, tmp_path):
     await open_mirror(world)
     locations = LOCATIONS.replace(":8000", f":{world.service.port}")

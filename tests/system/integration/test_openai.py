@@ -32,6 +32,7 @@ async def test_a_streamed_completion_passes_word_by_word(client: openai.AsyncOpe
     assert words == ["word "] * 5
 
 
+@pytest.mark.short_lease
 async def test_containment_raises_the_clients_own_error_with_our_code(
     world: World, client: openai.AsyncOpenAI
 ) -> None:
@@ -47,6 +48,7 @@ async def test_containment_raises_the_clients_own_error_with_our_code(
     assert 1 <= int(error.response.headers["retry-after"]) <= 30
 
 
+@pytest.mark.short_lease
 async def test_a_retrying_client_gets_through_once_the_gate_recovers(
     world: World, client: openai.AsyncOpenAI
 ) -> None:
@@ -74,6 +76,7 @@ async def test_a_halt_is_not_retried(world: World, client: openai.AsyncOpenAI) -
     assert len(denials) == 1
 
 
+@pytest.mark.short_lease
 async def test_a_stream_that_is_cut_raises_and_is_not_taken_for_complete(
     world: World, client: openai.AsyncOpenAI
 ) -> None:

@@ -135,6 +135,7 @@ async def test_a_child_in_another_pod_is_restricted_by_its_parent(
     await until(tools, 200, parent=permitted)
 
 
+@pytest.mark.short_lease
 async def test_a_policy_with_parents_needs_a_parent_key(world: World) -> None:
     await world.open()
     world.hand.put_epoch(routes=world.routes, policy=asking(required=False))

@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from sidecar.core import canonical
-from sidecar.core.objects.trust import Limits
 from sidecar.core.peers import redis_keys
 from sidecar.core.rules import policy
 from sidecar.core.rules.policy_body import DrainBody
@@ -20,9 +19,8 @@ from tests.system.integration.harness import SKEW_MS, World
 PACE = {"interval_ms": 100, "poll_ms": 50, "publish_ms": 10, "timeout_ms": 50}
 SHORT_MS = 1500
 LONG_MS = 20_000  # what beats, trust document and the sidecar itself would grant
-LONG = Limits(ttl_max_ms=LONG_MS, skew_max_ms=SKEW_MS, drift_ppm=2000)
 
-pytestmark = [pytest.mark.trust(limits=LONG)]
+pytestmark = [pytest.mark.trust(ttl_ms=LONG_MS), pytest.mark.short_lease]
 
 
 def profile(**changes: Any) -> bytes:
@@ -33,7 +31,6 @@ def profile(**changes: Any) -> bytes:
 def vouched(world: World, raw: bytes, *, blob: bool = True, **changes: Any) -> str:
     """Publish an epoch with this profile and long beats; return the Redis key of the profile."""
     world.hand.put_epoch(routes=world.routes, profile=builders.profile_ref(raw), **changes)
-    world.hand.changes = {"ttl_ms": LONG_MS}
     key = redis_keys.blob_key(world.hand.trust.domain, canonical.digest(raw))
     if blob:
         world.hand.put(key, raw)
@@ -47,7 +44,6 @@ def draining() -> bytes:
     return canonical.dump(msgspec.structs.replace(body, rules=tuple(rules)))
 
 
-@pytest.mark.sidecar(sync__ttl=f"{LONG_MS}ms")
 async def test_a_lease_ends_as_early_as_the_profile_says(world: World) -> None:
     vouched(world, profile())
     await world.open()
@@ -61,7 +57,7 @@ async def test_a_lease_ends_as_early_as_the_profile_says(world: World) -> None:
     assert max(permits) < last_issued_at + SHORT_MS
 
 
-@pytest.mark.sidecar(sync__ttl=f"{LONG_MS}ms", workers=1)
+@pytest.mark.sidecar(workers=1)
 async def test_a_profile_without_drain_overrides_the_policy(world: World) -> None:
     """The profile has to reach the process that relays the traffic."""
     vouched(world, profile(), policy=draining())

@@ -48,7 +48,6 @@ def vouched(world: World, **changes: Any) -> None:
 
 
 @produces(Reason.STARTING)
-@pytest.mark.sidecar(sync__timeout="375ms")
 async def test_denies_before_the_first_round_has_ended(world: World) -> None:
     vouched(world)
     for valkey in world.hand.valkeys:
@@ -69,6 +68,7 @@ async def test_denies_while_the_peers_are_empty(world: World) -> None:
 
 
 @produces(Reason.LEASE_EXPIRED)
+@pytest.mark.short_lease
 async def test_denies_at_the_deadline_when_the_authority_falls_silent(world: World) -> None:
     await world.open()
     await world.hand.stop()
@@ -79,6 +79,7 @@ async def test_denies_at_the_deadline_when_the_authority_falls_silent(world: Wor
 
 
 @produces(Reason.BEAT_STALE)
+@pytest.mark.short_lease
 async def test_a_beat_past_its_life_gives_no_lease(world: World) -> None:
     world.hand.changes = {"issued_at": clock.now().wall - TTL_MS}
     vouched(world)
@@ -257,6 +258,7 @@ async def test_a_beat_signed_by_a_revoked_key_gives_no_vote(world: World) -> Non
 
 
 @produces(Reason.TRUST_EXPIRED)
+@pytest.mark.short_lease
 async def test_no_lease_outlives_the_trust_document(world: World) -> None:
     world.hand.put_epoch(routes=world.routes)
     ends = clock.now().wall + 8_000
@@ -332,6 +334,7 @@ async def test_a_full_journal_denies_before_anything_is_forwarded(world: World) 
 
 
 @produces(Reason.QUORUM_LOST)
+@pytest.mark.short_lease
 async def test_a_minority_of_peers_gives_no_lease(world: World) -> None:
     await world.open()
     world.hand.mutate = lambda index, raw: raw if index == 2 else None
@@ -340,6 +343,7 @@ async def test_a_minority_of_peers_gives_no_lease(world: World) -> None:
 
 
 @produces(Reason.ROLLBACK)
+@pytest.mark.short_lease
 async def test_an_older_epoch_is_never_accepted_again(world: World) -> None:
     await world.open()
     old = world.hand.epoch
@@ -374,6 +378,7 @@ async def test_two_beats_with_one_number_quarantine_even_after_a_restart(world: 
 
 
 @produces(Reason.EPOCH_CHAIN_BREAK)
+@pytest.mark.short_lease
 async def test_an_epoch_without_the_right_predecessor_is_refused(world: World) -> None:
     await world.open()
     world.hand.put_epoch(routes=world.routes, prev_sha256="0" * 64)
@@ -414,6 +419,7 @@ async def test_one_halt_on_one_peer_stops_and_two_keys_resume(world: World) -> N
 
 
 @produces(Reason.HALT_WITHHELD)
+@pytest.mark.short_lease
 async def test_a_halt_that_every_peer_hides_still_contains(world: World) -> None:
     await world.open()
     world.hand.changes = {"orders": builders.NO_HALTS}

@@ -61,6 +61,7 @@ async def serve_for(world, duration_ms):
 
 @pytest.mark.parametrize("workers", [1, 2])
 @pytest.mark.trust(ttl_ms=LONG_MS)
+@pytest.mark.short_lease
 async def test_a_rotated_password_of_all_peers_denies_nothing(
     world, peers, user, tmp_path, workers
 ):
@@ -93,6 +94,7 @@ async def test_sighup_reloads_credentials(world, user, tmp_path):
     await serve_for(world, 100)
 
 
+@pytest.mark.short_lease
 async def test_authority_and_sidecar_follow_when_certificates_and_passwords_all_change(
     service, tmp_path
 ):

@@ -224,6 +224,7 @@ async def test_an_epoch_for_some_tenants_denies_the_others(world: World) -> None
     await permitted(world, OTHER, {})
 
 
+@pytest.mark.short_lease
 async def test_an_observing_epoch_permits_and_records_what_it_would_deny(
     world: World,
 ) -> None:

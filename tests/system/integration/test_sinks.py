@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -9,26 +10,29 @@ import pytest
 
 from sidecar.core.reason import Reason
 from tests.audit.sinks.parts import Receiver
-from tests.support.valkey import free_port
+from tests.support.valkey import HOST
 from tests.system.integration.harness import LIMIT_S, World
 from tests.system.integration.reasons import produces
 
-PORT = free_port()  # the receiver's, known before the sidecar is configured
-SINK = {
-    "name": "opa", "kind": "http", "url": f"http://127.0.0.1:{PORT}/logs", "required": True,
-    "maxLag": "1s",
-}  # fmt: skip
+URL = "http://127.0.0.1:1/logs"  # the fixture `opa` replaces it
+SINK = {"name": "opa", "kind": "http", "url": URL, "required": True, "maxLag": "3s"}
 OUT = {"name": "out", "kind": "stdout"}
 FAST = {"checkpointPeriod": "50ms", "sinks": [SINK, OUT]}
 
 
 @pytest.fixture
-async def opa() -> AsyncIterator[Receiver]:
-    made = Receiver()
-    made.port = PORT
-    await made.start()
-    yield made
-    await made.stop()
+async def opa(world: World) -> AsyncIterator[Receiver]:
+    """Run the sink. While it is stopped, a bound socket keeps other tests from getting its port."""
+    with socket.socket() as reservation:
+        reservation.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reservation.bind((HOST, 0))
+        made = Receiver()
+        made.port = reservation.getsockname()[1]
+        settings = world.sidecar.folder / "sidecar.yaml"
+        settings.write_text(settings.read_text().replace(URL, made.url))
+        await made.start()
+        yield made
+        await made.stop()
 
 
 def received(opa: Receiver) -> list[dict[str, Any]]:

@@ -25,7 +25,6 @@ async def receiver():
 
 
 @pytest.mark.sidecar(audit={"checkpointPeriod": "50ms", "sinks": [SINK]})
-@pytest.mark.trust(ttl_ms=20_000)
 async def test_each_decision_has_one_span_below_its_caller_across_a_crash(world, receiver):
     await world.open()
     await world.ask(headers=HEADERS)

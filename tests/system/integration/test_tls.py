@@ -8,7 +8,8 @@ import trustme
 
 from tests.gate.proxy.tls.secured import AGENT, NAME, Files
 from tests.gate.test_expiry import logged, metrics, shown
-from tests.runtime.process.test_signals import both, until
+from tests.runtime.process.test_signals import both
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.skipif(shutil.which("curl") is None, reason="needs curl"),
@@ -27,12 +28,6 @@ async def curl(world, *options):
     return (await process.communicate())[0].decode()
 
 
-async def eventually(check):
-    async with asyncio.timeout(30):
-        while not await check():
-            await asyncio.sleep(0.05)
-
-
 @both(tls=TLS)
 async def test_a_sidecar_serves_mutual_tls_and_follows_its_files(world):
     sidecar, files = world.sidecar, Files(world.sidecar.folder)
@@ -46,8 +41,8 @@ async def test_a_sidecar_serves_mutual_tls_and_follows_its_files(world):
     async def is_served(*options, ca=files.ca_file, version="2"):
         return await curl(world, "--cacert", ca, *client, *options) == f"200 {version}"
 
-    await eventually(is_served)
-    await eventually(lambda: is_served("--http1.1", "--tls-max", "1.2", version="1.1"))
+    await until(is_served)
+    await until(lambda: is_served("--http1.1", "--tls-max", "1.2", version="1.1"))
     assert await curl(world, "--cacert", files.ca_file) == "000 0"
     await until(lambda: logged(sidecar, "tls_failed"))
     assert "sent no certificate" in logged(sidecar, "tls_failed")[0]["problem"]
@@ -60,12 +55,12 @@ async def test_a_sidecar_serves_mutual_tls_and_follows_its_files(world):
     async def is_shown():
         return f"warning: spec.tls: certFile {served}" in await shown(sidecar.status)
 
-    await eventually(is_shown)
+    await until(is_shown)
     assert await is_served()
     other = trustme.CA()
     other.cert_pem.write_to_path(files.ca_file)
     files.issue(NAME, ca=other).replace(served)
-    await eventually(is_served)
+    await until(is_served)
 
 
 @both(tls=TLS)

@@ -25,7 +25,7 @@ from tests.runtime.config import builders as configs
 from tests.support import builders
 from tests.support.tls import Authority
 from tests.support.valkey import HOST
-from tests.system.integration.harness import LIMIT_S
+from tests.support.waiting import until
 
 SERVER = {"certFile": "../server.pem", "keyFile": "../server.key", "clientCaFile": "../ca.pem"}
 CLIENT = {"caFile": "../ca.pem", "certFile": "../client.pem", "keyFile": "../client.key"}
@@ -38,12 +38,6 @@ def issue_all(folder):
     ca = Authority(folder)
     ca.issue("server")
     return TlsFiles(ca.file, *ca.issue("client", "client.example.org"))
-
-
-async def until(condition):
-    async with asyncio.timeout(LIMIT_S):
-        while not await condition():
-            await asyncio.sleep(0.05)
 
 
 async def answers(url, files):

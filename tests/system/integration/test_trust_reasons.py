@@ -78,6 +78,7 @@ async def test_revoking_a_beat_key_ends_its_lease(world: World) -> None:
 
 
 @pytest.mark.parametrize("freshness", ["clock", "nonce", "both"])
+@pytest.mark.short_lease
 async def test_beat_keys_are_rotated_under_load_without_a_denied_request(
     world: World, freshness: str
 ) -> None:

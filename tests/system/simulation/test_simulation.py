@@ -1,10 +1,10 @@
 """The protocol under simulated faults, and proof that the invariants notice bugs.
 
-`make simulate` runs more. A seed that ever failed goes into `PINNED`, with the fix.
+All seeds here are fixed. `make simulate` and `.ci/full` draw fresh ones.
+A seed that ever failed goes into `PINNED`, with the fix.
 """
 
 import os
-import random
 import subprocess
 import sys
 from dataclasses import replace
@@ -39,7 +39,6 @@ CAUGHT_WITHIN = 200  # seeds
 # The first failed once, each for another reason: a boot deadline up to a millisecond late (4, 18),
 # blobs that no peer kept (423). The others are there to cover much.
 PINNED = (4, 18, 423, 2026121890, 2894782317, *range(1000, 1016))
-FRESH = 6
 BUGS = (*PLANTED, *PLANTED_IN_PODS, *PLANTED_IN_ROUNDS, *PLANTED_IN_CATCHING_UP)
 
 
@@ -71,12 +70,6 @@ def test_a_repair_of_all_peers_does_not_hide_the_newest_epoch(seed: int) -> None
 def test_a_hostile_pod_is_not_blamed_for_clocks_that_were_ahead() -> None:
     outcome = run(3752710539)
     assert outcome.violation is None, command.report(outcome)
-
-
-def test_every_invariant_holds_on_fresh_seeds() -> None:
-    for _ in range(FRESH):
-        outcome = run(random.randrange(command.SEED_LIMIT))
-        assert outcome.violation is None, command.report(outcome)
 
 
 @pytest.mark.parametrize("planted", BUGS, ids=lambda planted: planted.name)

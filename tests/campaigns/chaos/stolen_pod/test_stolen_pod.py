@@ -5,7 +5,7 @@ import pytest
 from tests.campaigns.chaos.stolen_pod import scenario
 from tests.campaigns.chaos.stolen_pod.thief import ATTACKS
 
-pytestmark = [pytest.mark.redis, pytest.mark.slow]
+pytestmark = [pytest.mark.redis, pytest.mark.slow, pytest.mark.short_lease]
 
 
 def test_a_stolen_pod_harms_no_other(tmp_path):

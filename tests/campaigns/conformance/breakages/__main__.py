@@ -9,7 +9,6 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from sidecar.deployment.conformance.view import PATIENCE_S
 from tests.campaigns.conformance.breakages.breakage import NOTICED, UNCLEAR
 from tests.campaigns.conformance.breakages.rows import BREAKAGES, SUBTLE
 from tests.support.paths import ROOT
@@ -17,12 +16,12 @@ from tests.support.paths import ROOT
 LIMIT_S = 6  # for a symptom; the slowest one, EG807, takes three times the ttl of 1.5 s
 
 
-def run(breakage, limit_s=LIMIT_S):
+def run(breakage):
     """Run the check of a breakage, print its message, and return the judgement."""
     with tempfile.TemporaryDirectory(prefix="epochgate-breakage-") as folder:
         breakage.copy_product(Path(folder))
         done = subprocess.run(
-            [sys.executable, "-m", f"{__package__}.one_check", breakage.check, str(limit_s)],
+            [sys.executable, "-m", f"{__package__}.one_check", breakage.check, str(LIMIT_S)],
             cwd=folder, env={**os.environ, "PYTHONPATH": f"{folder}{os.pathsep}{ROOT}"},
             capture_output=True, text=True, check=False,
         )  # fmt: skip
@@ -39,8 +38,8 @@ def main():
     """Run the chosen breakages and return the exit status."""
     parser = argparse.ArgumentParser(prog=f"python -m {__package__}", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="CHECK[/BREAKAGE]", help="default: all")
-    parser.add_argument("--subtle", action="store_true", help="only those that the CI runs")
-    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="fleets at a time")
+    parser.add_argument("--subtle", action="store_true", help="only those that are hard to notice")
+    parser.add_argument("--jobs", type=int, default=1, help="fleets at a time (1)")
     options = parser.parse_args()
     rows, names = SUBTLE if options.subtle else BREAKAGES, set(options.names)
     if unknown := names - {name for row in rows for name in (row.check, str(row))}:
@@ -48,10 +47,10 @@ def main():
     rows = [row for row in rows if not names or names & {row.check, str(row)}]
     with ThreadPoolExecutor(options.jobs) as pool:
         words = dict(zip(rows, pool.map(run, rows), strict=True))
-    # Load can make a check fail for another reason, so these get a second run, alone.
-    words |= {row: run(row, PATIENCE_S) for row in rows if words[row] == UNCLEAR}
     noticed = sum(word == NOTICED for word in words.values())
     sys.stdout.write(f"{noticed} of {len(rows)} breakages were noticed\n")
+    if others := " ".join(str(row) for row in rows if words[row] != NOTICED):
+        sys.stdout.write(f'again: make breakages ARGS="{others}"\n')
     return int(noticed < len(rows))
 
 

@@ -3,9 +3,10 @@
 import pytest
 
 from sidecar.kubernetes.injector import injection
-from tests.campaigns.kubernetes.api import ApiError, until
+from tests.campaigns.kubernetes.api import ApiError
 from tests.campaigns.kubernetes.release import GATED, NAMESPACE, POD_SECURITY
 from tests.cli.check import pod_cases
+from tests.support.waiting import wait_until
 
 DEBUG = {"epochgate.io/debug": "true"}
 TRUST = "epochgate.io/trust"
@@ -93,7 +94,7 @@ def test_a_pod_that_is_older_than_the_label_can_be_changed_and_deleted(api, clus
     api.create(pod, namespace)
     api.patch("Namespace", namespace, {"metadata": {"labels": GATED}})
     new_image = image("containers", "model")
-    until(lambda: "cannot be changed" in change(api, namespace, new_image), "the label", 20)
+    wait_until(lambda: "cannot be changed" in change(api, namespace, new_image), "the label", 20)
     resize = {"spec": {"containers": [{"name": "model", "resources": {"requests": {"cpu": "2"}}}]}}
     for patch, subresource in (
         ({"metadata": {"labels": {"epochgate.io/service": "a"}, "annotations": {"a": "b"}}}, None),
@@ -144,7 +145,7 @@ def as_owner(api, cluster, pod_template):
         path = api.path("Namespace", namespace, subresource=subresource)
         return refusal(api.request, "PATCH", path, {"metadata": metadata}, headers, dryRun="All")
 
-    until(lambda: patch(labels={"a": "b"}) == "admitted", "the role of the team", 20)
+    wait_until(lambda: patch(labels={"a": "b"}) == "admitted", "the role of the team", 20)
     return namespace, patch
 
 

@@ -9,11 +9,11 @@ import pytest
 from sidecar.deployment import manifest_files
 from sidecar.kubernetes.checks import admission_checks, workload_checks
 from sidecar.kubernetes.injector import injection, names
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.release import NAMESPACE
 from tests.cli.check import pod_cases
 from tests.cli.check.pod_cases import CASES, NAMESPACES
 from tests.kubernetes.injector.samples import PODS, named
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +84,7 @@ def test_the_expressions_have_no_type_errors(api, pod_template):
         def status(name=name):
             return api.get("ValidatingAdmissionPolicy", name).get("status")
 
-        assert until(status, "the type check", 20).get("typeChecking", {}) == {}
+        assert wait_until(status, "the type check", 20).get("typeChecking", {}) == {}
 
 
 @pytest.mark.parametrize("name", ["storage limit", "guaranteed", "low port", "knative"])

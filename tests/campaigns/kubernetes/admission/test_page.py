@@ -3,10 +3,10 @@
 import yaml
 
 from sidecar.kubernetes.injector import injection
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.pages import commands_of
 from tests.campaigns.kubernetes.release import GATED
 from tests.cli.check import pod_cases
+from tests.support.waiting import wait_until
 
 
 def test_the_commands_find_a_refused_pod_and_debug_a_gated_one(
@@ -39,8 +39,8 @@ def test_the_commands_find_a_refused_pod_and_debug_a_gated_one(
 
     assert is_refused()
     run(permit, check=True)
-    until(lambda: run(debug).returncode == 0, "the label", 20)
+    wait_until(lambda: run(debug).returncode == 0, "the label", 20)
     assert api.get("Pod", "chat-0", namespace)["spec"]["ephemeralContainers"]
     run(forbid, check=True)
-    until(is_refused, "the removal of the label", 20)
+    wait_until(is_refused, "the removal of the label", 20)
     api.delete("Pod", "chat-0", namespace)

@@ -8,9 +8,9 @@ from sidecar.cli.main import main
 from sidecar.deployment.inventory import Document, Inventory
 from sidecar.kubernetes.checks import admission_checks
 from sidecar.kubernetes.injector import injection, names
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.release import GATED, NAMESPACE
 from tests.cli.check import pod_cases
+from tests.support.waiting import wait_until
 
 POLICY, BINDING = "ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"
 OTHER = {"matchLabels": {"a": "b"}}
@@ -48,7 +48,7 @@ def test_a_pod_that_is_older_than_an_upgrade_is_a_warning_and_can_be_changed(
     pod["metadata"]["annotations"]["epochgate.io/trust"] = "an earlier document"
     api.create(pod, namespace)
     api.patch("Namespace", namespace, {"metadata": {"labels": GATED}})
-    until(lambda: "was changed" in api.refusal(pod, namespace), "the label", 20)
+    wait_until(lambda: "was changed" in api.refusal(pod, namespace), "the label", 20)
     api.patch("Pod", "chat", {"metadata": {"labels": {"a": "b"}}}, namespace)
     found = check("--only", "workloads")[1]
     assert f"warning: Pod {namespace}/chat has another image, configuration or trust" in found
@@ -115,7 +115,7 @@ def test_lists_what_passes_ungated_and_what_is_refused(api, cluster, release, ch
     keys = dict.fromkeys(("chat", names.token_key("chat")), "do-not-print")
     own = {"metadata": {"name": pod_cases.ACCOUNTS}, "stringData": keys}
     api.create(secret | own, sound)
-    until(lambda: api.refusal(pod_cases.plain_pod({"a": "b"}), refused), "the label", 20)
+    wait_until(lambda: api.refusal(pod_cases.plain_pod({"a": "b"}), refused), "the label", 20)
     api.create(pod_cases.plain_pod(), sound)
     api.create(deployment(pod_cases.plain_pod({"a": "b"})), refused)
     status, found = check()

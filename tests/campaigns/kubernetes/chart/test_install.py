@@ -8,11 +8,11 @@ from itertools import takewhile
 
 import pytest
 
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.chart import monitoring_kinds
 from tests.campaigns.kubernetes.pages import commands_of
 from tests.campaigns.kubernetes.release import CHART, NAME, NAMESPACE, POD_SECURITY
 from tests.cli.check.pod_cases import plain_pod
+from tests.support.waiting import wait_until
 
 CREDENTIALS = "epochgate-credentials"
 SHARED = "epochgate-redis-reader"
@@ -53,7 +53,7 @@ def operator(api):
     """The kinds of the Prometheus operator."""
     for definition in monitoring_kinds.definitions():
         api.create(definition)
-    until(lambda: all(map(api.version_of, monitoring_kinds.SPECS)), "the new kinds")
+    wait_until(lambda: all(map(api.version_of, monitoring_kinds.SPECS)), "the new kinds")
     yield
     for definition in monitoring_kinds.definitions():
         api.delete(definition["kind"], definition["metadata"]["name"])

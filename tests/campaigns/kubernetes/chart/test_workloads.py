@@ -11,10 +11,10 @@ from click.testing import CliRunner
 from sidecar.cli.examples import examples
 from sidecar.cli.main import epochgate
 from sidecar.kubernetes.injector import injection, resources, template
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.chart.rendering import render
 from tests.campaigns.kubernetes.release import CHART
 from tests.kubernetes.injector.samples import PODS, TEMPLATE
+from tests.support.waiting import wait_until
 
 OWN_PEERS = {
     "urls": [f"rediss://redis-{number}.example.com:6380" for number in range(3)],
@@ -139,9 +139,13 @@ def test_changed_keys_are_copied_for_their_owner_only(tmp_path):
     (keys / "beat.json").chmod(0o660)
     with subprocess.Popen([*command, "always", secret, keys]) as copying:
         try:
-            until(lambda: stat.S_IMODE((keys / "beat.json").stat().st_mode) == 0o600, "the mode")
+            wait_until(
+                lambda: stat.S_IMODE((keys / "beat.json").stat().st_mode) == 0o600, "the mode"
+            )
             (secret / "beat.json").write_text("new\n")
-            until(lambda: (keys / "beat.json").read_text() == "new\n", "the new key", seconds=20)
+            wait_until(
+                lambda: (keys / "beat.json").read_text() == "new\n", "the new key", limit_s=20
+            )
         finally:
             copying.terminate()
     assert copying.returncode == 0

@@ -3,18 +3,26 @@
 import shlex
 import sys
 
+import pytest
+
 from tests.campaigns.kubernetes.end_to_end.fleet import IMAGE, Fleet, image_of
 from tests.campaigns.kubernetes.end_to_end.load import Load
 from tests.campaigns.kubernetes.release import NAMESPACE
-from tests.campaigns.upgrade.releases import SECOND, released
+from tests.campaigns.upgrade.releases import SECOND, THIRD, released
 from tests.support import manual
 from tests.support.manual_commands import assigned
 
+PAGES = {SECOND: "docs/kubernetes.md", THIRD: "docs/kubernetes/install.md"}
 
-def install_release(fleet):
+
+def install_release(fleet, commit):
     node = fleet.node
-    old = released(SECOND, node.folder, "sidecar", "policies", "deploy", "docs", "Dockerfile")
-    steps = manual.steps(old.folder / "docs/kubernetes.md")
+    old = released(commit, node.folder, "sidecar", "policies", "deploy", "docs", "Dockerfile")
+    # Until the version is raised, the last release has the same tag as the current code.
+    steps = [
+        step.replace(IMAGE, f"{IMAGE}-released")
+        for step in manual.steps(old.folder / PAGES[commit])
+    ]
     node.add_image(image_of(steps), old.folder)
     command = old.folder / "epochgate"
     command.write_text(
@@ -28,9 +36,10 @@ def install_release(fleet):
     return image_of(steps)
 
 
-def test_an_upgrade_under_streaming_load_loses_no_request_and_passes_none_ungated(node):
+@pytest.mark.parametrize("commit", PAGES)
+def test_an_upgrade_under_streaming_load_loses_no_request_and_passes_none_ungated(node, commit):
     fleet = Fleet(node)
-    old_image = install_release(fleet)
+    old_image = install_release(fleet, commit)
     old = fleet.chat.wait()
     assert all(old_image in pod.images for pod in (*old, *fleet.pods_of("authority")))
     fleet.set_values(image={"tag": IMAGE.rpartition(":")[2]})

@@ -13,7 +13,6 @@ import yaml
 from sidecar.cli.inject import commands
 from sidecar.kubernetes.injector import manifest_yaml, template
 from sidecar.kubernetes.injector.injection import inject
-from tests.campaigns.kubernetes.api import until
 from tests.campaigns.kubernetes.injection import meshes
 from tests.campaigns.kubernetes.injection.local_webhook import (
     BY_WEBHOOK,
@@ -37,6 +36,7 @@ from tests.kubernetes.injector.samples import (
     variable,
 )
 from tests.kubernetes.injector.test_manifest_yaml import MEANINGS
+from tests.support.waiting import wait_until
 
 INJECTORS = {"policy": GATED, "webhook": BY_WEBHOOK}
 NAMESPACES = {
@@ -64,9 +64,9 @@ def setup(cluster, release, api, tmp_path_factory):
     with local_webhook(cluster, objects, folder) as process, meshes.mesh_webhooks(api, folder):
         # The API server learns of webhooks in their order, and this one was created last.
         probe = with_mesh(pod(), "variables", "last")
-        until(lambda: "AWS_REGION" in str(api.create(probe, namespace(None), dry_run=True)))
+        wait_until(lambda: "AWS_REGION" in str(api.create(probe, namespace(None), dry_run=True)))
         refusal = functools.partial(api.refusal, pod(), namespace("webhook"))
-        until(lambda: refusal() is None, lambda: f"the webhook: {refusal()}")
+        wait_until(lambda: refusal() is None, lambda: f"the webhook: {refusal()}")
         yield SimpleNamespace(namespace=namespace, objects=objects, folder=folder, webhook=process)
 
 
@@ -97,14 +97,14 @@ def with_mesh(sample, mesh, order):
 def test_after_the_label_a_restarted_deployment_has_the_gate(setup, cluster, api, injector):
     where = cluster.namespace()
     cluster.kubectl("create", "deployment", "chat", "-n", where, "--image=model:1")
-    [old] = until(lambda: api.list("Pod", where), "the first pod")
+    [old] = wait_until(lambda: api.list("Pod", where), "the first pod")
     assert init_names(old) == []
     api.patch("Namespace", where, {"metadata": {"labels": INJECTORS[injector]}})
     # The server learns of namespaces in their order, so it knows the label once it knows this one.
     api.create(pod(), cluster.namespace(INJECTORS[injector]), dry_run=True)
     api.patch("Pod", old["metadata"]["name"], {"metadata": {"labels": {"a": "b"}}}, where)
     cluster.kubectl("rollout", "restart", "deployment/chat", "-n", where)
-    [new] = until(lambda: list(filter(init_names, api.list("Pod", where))), "a gated pod")
+    [new] = wait_until(lambda: list(filter(init_names, api.list("Pod", where))), "a gated pod")
     api.delete("Deployment", "chat", where)
     assert init_names(new) == OURS
     assert variable(new, "epochgate", "EPOCHGATE_SERVICE") == "chat"
@@ -114,7 +114,7 @@ def test_the_pod_of_a_job_has_the_gate_as_a_native_sidecar_so_that_it_can_end(se
     where, sample = setup.namespace("policy"), PODS["of a job"]
     spec = {"template": {"metadata": sample["metadata"], "spec": sample["spec"]}}
     api.create({"kind": "Job", "metadata": {"name": "batch"}, "spec": spec}, where)
-    [made] = until(lambda: api.list("Pod", where), "the pod of the Job")
+    [made] = wait_until(lambda: api.list("Pod", where), "the pod of the Job")
     assert [one["name"] for one in made["spec"]["containers"]] == ["model"]
     assert [named(made, name)["restartPolicy"] for name in OURS[1:]] == ["Always", "Always"]
 
@@ -158,11 +158,11 @@ def test_the_examples_of_the_help_and_the_page_work(setup, cluster, api):
     where = cluster.namespace()
     label, restart, events, *examples = commands_of("docs/kubernetes/injection.md", where)
     cluster.kubectl("create", "deployment", "chat", "-n", where, "--image=model:1", "--port=17001")
-    until(lambda: api.list("Pod", where), "the first pod")
+    wait_until(lambda: api.list("Pod", where), "the first pod")
     cluster.run("sh", "-ec", label)
-    until(lambda: init_names(api.create(pod(), where, dry_run=True)), "the label")
+    wait_until(lambda: init_names(api.create(pod(), where, dry_run=True)), "the label")
     cluster.run("sh", "-ec", restart)
-    until(lambda: "17001" in cluster.run("sh", "-ec", events).stdout, "the refusal")
+    wait_until(lambda: "17001" in cluster.run("sh", "-ec", events).stdout, "the refusal")
     api.delete("Deployment", "chat", where)
 
     assert examples == re.findall(r"^ *(epochgate inject .*)", commands.EXAMPLE, re.MULTILINE)
@@ -204,7 +204,7 @@ def test_our_containers_pass_a_limit_range_and_keep_its_defaults(setup, cluster,
         made = api.create(pod(), where, dry_run=True)
         return made if named(made, "model")["resources"] else None
 
-    made = until(limited, "the LimitRange")
+    made = wait_until(limited, "the LimitRange")
     assert [named(made, name)["resources"]["limits"] for name in OURS] == [
         {"cpu": "1", "memory": "256Mi", "ephemeral-storage": "1Gi"},
         {"cpu": "1", "memory": "256Mi", "ephemeral-storage": "10496Mi"},
@@ -220,7 +220,7 @@ def test_a_pod_that_passes_a_quota_of_cpu_limits_also_passes_it_with_the_gate(
     api.create({"kind": "ResourceQuota", "metadata": {"name": "a"}, "spec": {"hard": hard}}, where)
     status = {"status": {"hard": hard, "used": {"limits.cpu": "0"}}}
     api.patch("ResourceQuota", "a", status, where, subresource="status")
-    until(lambda: "must specify limits.cpu" in (api.refusal(pod(), where) or ""), "the quota")
+    wait_until(lambda: "must specify limits.cpu" in (api.refusal(pod(), where) or ""), "the quota")
     assert init_names(api.create(PODS["guaranteed"], where, dry_run=True)) == OURS
 
 
@@ -350,8 +350,8 @@ def test_no_pod_is_created_while_the_webhook_is_down(setup, api):
         closed.bind(("127.0.0.1", 0))  # nobody listens on it
         use_port(closed.getsockname()[1])
         try:
-            refusal = until(lambda: api.refusal(pod(), where), "a refusal", seconds=15)
+            refusal = wait_until(lambda: api.refusal(pod(), where), "a refusal", limit_s=15)
         finally:
             use_port(setup.webhook.port)
-    until(lambda: api.refusal(pod(), where) is None, "the webhook to be called again")
+    wait_until(lambda: api.refusal(pod(), where) is None, "the webhook to be called again")
     assert "failed calling webhook" in refusal

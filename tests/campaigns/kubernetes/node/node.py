@@ -15,12 +15,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.campaigns.kubernetes.api import Api, until
+from tests.campaigns.kubernetes.api import Api
 from tests.campaigns.kubernetes.control_plane import ControlPlane
 from tests.campaigns.kubernetes.node.images import Images
 from tests.campaigns.kubernetes.node.pod import Pod
 from tests.support import programs
 from tests.support.paths import ROOT
+from tests.support.waiting import wait_until
 
 _SCRIPT = Path(__file__).with_name("node.sh")
 _PROGRAMS = (
@@ -175,7 +176,7 @@ class Node(ControlPlane):
         self._import(self._images.epochgate(name, source))
 
     def until(self, look, what, seconds=180):
-        return until(look, what, seconds)
+        return wait_until(look, what, seconds)
 
     def pods(self, namespace=None, labels=None, *, gone=False):
         """Return pods in the order of their names. With `gone`, deleted ones are included."""

@@ -66,7 +66,6 @@ async def test_a_flood_neither_fails_a_probe_nor_reaches_the_service(
 
 
 @pytest.mark.fresh
-@pytest.mark.trust(ttl_ms=20_000)
 async def test_the_hook_returns_when_the_gate_has_ended_and_only_signals_start_the_drain(
     world, pod, agent, monkeypatch
 ):

@@ -30,7 +30,7 @@ from tests.system.integration.test_intercept import (
     exchange,
 )
 
-pytestmark = [pytest.mark.fresh, pytest.mark.trust(ttl_ms=20_000)]
+pytestmark = pytest.mark.fresh
 REUSE = [(), (socket.SO_REUSEADDR,), (socket.SO_REUSEPORT,)]
 REUSE += [(socket.SO_REUSEADDR, socket.SO_REUSEPORT)]
 WILDCARDS = [("0.0.0.0", True), ("::", True), ("::", False)]

@@ -28,7 +28,6 @@ from tests.system.integration.test_intercept import (
 pytestmark = [
     pytest.mark.fresh,
     pytest.mark.sidecar(intercept={"uid": 0}),
-    pytest.mark.trust(ttl_ms=20_000),
 ]
 HIGH, EXCLUDED = 50051, 6379
 

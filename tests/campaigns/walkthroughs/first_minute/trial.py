@@ -10,16 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from sidecar.deployment.local_fleet.processes import free_ports, listens
+from tests.support.waiting import wait_until
 
 PATIENCE_S = 120
-
-
-def wait_until(is_true, what):
-    """Poll, because other processes send no event to wait for."""
-    deadline = time.monotonic() + PATIENCE_S
-    while not is_true():
-        assert time.monotonic() < deadline, f"timed out: {what}"
-        time.sleep(0.02)
 
 
 class Terminal:
@@ -48,7 +41,9 @@ class Terminal:
                 stdin=subprocess.DEVNULL, stdout=output, stderr=output,
             )  # fmt: skip
         try:
-            wait_until(lambda: child.poll() is not None or is_ready(log.read_text()), line)
+            wait_until(
+                lambda: child.poll() is not None or is_ready(log.read_text()), line, PATIENCE_S
+            )
             assert child.poll() is None, log.read_text()
             yield log.read_text()
             os.killpg(child.pid, signal.SIGINT)
@@ -82,7 +77,7 @@ def try_gate(terminal, service_port, use_client=lambda url: None):
 
     def type_and_see(command, status):
         terminal.run(command)
-        wait_until(lambda: answers(status), f"status {status} after {command}")
+        wait_until(lambda: answers(status), f"status {status} after {command}", PATIENCE_S)
 
     started = time.monotonic()
     with terminal.running(up, is_ready) as summary:

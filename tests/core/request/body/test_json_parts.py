@@ -1,6 +1,5 @@
-"""Large JSON bodies need little memory, and their time is proportional to their size."""
+"""Large JSON bodies need little memory. `make time-limits` checks their time."""
 
-import time
 import tracemalloc
 
 import pytest
@@ -27,7 +26,7 @@ def scanned(body, size=PART_BYTES):
         return None
 
 
-@pytest.mark.parametrize(
+slow_to_parse = pytest.mark.parametrize(
     ("before", "unit", "after", "fields"),
     [
         (b'{"model":"m","a":', b"[", b"}", None),
@@ -53,11 +52,12 @@ def scanned(body, size=PART_BYTES):
     ],
     ids=lambda value: value[:16].decode() if isinstance(value, bytes) else "",
 )
-def test_a_mebibyte_that_is_slow_to_parse_takes_little_time(before, unit, after, fields):
+
+
+@slow_to_parse
+def test_a_mebibyte_that_is_slow_to_parse_gives_the_right_fields(before, unit, after, fields):
     body = before + unit * (MIB // len(unit)) + after
-    began = time.process_time()
     assert scanned(body) == fields
-    assert time.process_time() - began < 1  # below 0.05 s; with its square, it would take minutes
 
 
 @pytest.mark.parametrize(

@@ -14,9 +14,9 @@ from sidecar.explain import catalog
 from tests.campaigns.upgrade import releases
 from tests.support import mounted
 from tests.support.paths import ROOT
+from tests.support.waiting import LIMIT_S, wait_until
 from tests.system.drills.harness import load, verdict
 from tests.system.drills.harness.fleet import Finished, Fleet
-from tests.system.drills.harness.members import WAIT_S, until
 
 LEASE_S = 4.5  # the default `ttl` and `skew`
 # The gates must stay closed during these commands, and the time limit does not start with them.
@@ -61,7 +61,9 @@ class Drill(Fleet):
         """Wait until an authority has copied the first epoch and its files to its state folder."""
         folders = [one.state / "history" for one in self.authorities if one.release is None]
         if len(folders) == len(self.authorities):
-            until("a copy of the epoch", lambda: any(any(one.glob("*-epoch-*")) for one in folders))
+            wait_until(
+                lambda: any(any(one.glob("*-epoch-*")) for one in folders), "a copy of the epoch"
+            )
 
     def add_load(self, *sidecars, denial=""):
         """Wait until started sidecars serve, as a load balancer would, and send them requests.
@@ -70,7 +72,7 @@ class Drill(Fleet):
         """
         for sidecar in sidecars:
             what = f"{sidecar.name} {f'denies with {denial}' if denial else 'serves'}"
-            until(what, lambda one=sidecar: self.request(one).denial == denial)
+            wait_until(lambda one=sidecar: self.request(one).denial == denial, what)
             self._clients.setdefault(sidecar, load.Client(sidecar.url)).start()
         if not denial and not self._open_outages():
             self._all_served = time.monotonic()
@@ -89,7 +91,7 @@ class Drill(Fleet):
         """Return the requests of the load so far."""
         return self._clients[sidecar].since(-math.inf)
 
-    def expect_denials(self, *sidecars, reason="", within_s=WAIT_S):
+    def expect_denials(self, *sidecars, reason="", within_s=LIMIT_S):
         """Wait until these sidecars deny (default: all), and accept denials until the repair.
 
         These denials count as traffic that could have been served.
@@ -104,15 +106,15 @@ class Drill(Fleet):
             if not self._open_outages([sidecar]):
                 self._outages.setdefault(sidecar, []).append(verdict.Outage(self._all_served))
             client = self._clients[sidecar]
-            until(
-                f"{sidecar.name} denies {reason}",
+            wait_until(
                 lambda client=client: any(
                     one.denial and re.match(reason, one.denial) for one in client.since(called)
                 ),
+                f"{sidecar.name} denies {reason}",
                 max(0.5, round(called + within_s - time.monotonic(), 1)),
             )
 
-    def expect_closed(self, *sidecars, reason="", within_s=WAIT_S):
+    def expect_closed(self, *sidecars, reason="", within_s=LIMIT_S):
         """Like `expect_denials`, but no request may be forwarded from then until the repair."""
         called = time.monotonic()
         self.expect_denials(*sidecars, reason=reason, within_s=within_s)
@@ -149,7 +151,7 @@ class Drill(Fleet):
             assert outage.repaired < math.inf, "call follow_runbook() or repair() after an outage"
         for sidecar in self._loaded():
             try:
-                until("", lambda one=sidecar: has_served(self._clients[one]))
+                wait_until(lambda one=sidecar: has_served(self._clients[one]), "")
             except AssertionError:
                 last = self._clients[sidecar].requests[-1].denial or "from time to time"
                 raise AssertionError(f"{sidecar.name} still denies: {last}") from None
@@ -174,14 +176,14 @@ class Drill(Fleet):
             return None
 
         try:
-            return until(f"check {check}: {result} {pattern!r}", find)
+            return wait_until(find, f"check {check}: {result} {pattern!r}")
         except AssertionError as error:
             raise AssertionError(f"{error}; it found: {seen}") from None
 
     def expect_output(self, pattern, *arguments):
         """Repeat an `epochgate` command until its output matches, and return the match."""
         what = f"epochgate {' '.join(map(str, arguments))} prints {pattern!r}"
-        return until(what, lambda: re.search(pattern, self.run(*arguments).text))
+        return wait_until(lambda: re.search(pattern, self.run(*arguments).text), what)
 
     def follow_runbook(self, *by_hand, **variables):
         """Take all steps of the runbook, with its commands as printed, and return their output.

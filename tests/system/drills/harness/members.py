@@ -7,25 +7,15 @@ import signal
 import struct
 import subprocess
 import sys
-import time
 from contextlib import contextmanager
 
 from sidecar.deployment.local_fleet import configuration, processes
 from sidecar.deployment.local_fleet import peer as local_peer
 from sidecar.deployment.local_fleet.processes import HOST, Process
 from tests.campaigns.upgrade.releases import CURRENT
+from tests.support.waiting import wait_until
 
 SHIFTED_CLOCK = "tests.system.drills.harness.shifted_clock"
-WAIT_S = 30
-
-
-def until(what, condition, within_s=WAIT_S):
-    """Return the first true value of `condition()`; fail the drill if none comes in time."""
-    deadline = time.monotonic() + within_s
-    while not (value := condition()):
-        assert time.monotonic() < deadline, f"not within {within_s} s: {what}"
-        time.sleep(0.05)
-    return value
 
 
 class Starter:
@@ -153,7 +143,9 @@ class Member(Controls, Process):
 
     def expect_event(self, event, **fields):
         """Wait for such a log line, and return the newest one."""
-        return until(f"{self.name} logs {event} {fields}", lambda: self.events(event, **fields))[-1]
+        return wait_until(
+            lambda: self.events(event, **fields), f"{self.name} logs {event} {fields}"
+        )[-1]
 
     def get(self, path):
         """Return status and text of a page of the status port, or (0, "") if it does not answer."""

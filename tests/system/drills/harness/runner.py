@@ -28,13 +28,11 @@ class Result:
 
     Attributes:
         skipped: What this machine lacks for the drill.
-        earlier_problems: Why the drill failed when it ran together with others.
     """
 
     script: Script
     figures: Figures
     skipped: str = ""
-    earlier_problems: tuple[str, ...] = ()
 
     @property
     def word(self):
@@ -42,7 +40,7 @@ class Result:
             return "FAILED"
         if self.skipped:
             return f"skipped: {self.skipped}"
-        return "ok when repeated alone" if self.earlier_problems else "ok"
+        return "ok"
 
     @property
     def limit(self):
@@ -90,23 +88,14 @@ def _describe(error):
     return f"{place}: {frame.line}\n    {type(error).__name__}: {error}"
 
 
-def run(scripts, base, jobs, *, repeats=True):
-    """Run drills, and return their results.
-
-    Drills take CPU time from each other, so one that failed is repeated once alone. A request that
-    was forwarded while the gate had to be closed is never excused.
-    """
+def run(scripts, base, jobs):
+    """Run each drill once, and return the results."""
     with closing(start_forks()) as forks:
         pool = ThreadPoolExecutor(jobs)
         try:
-            results = list(pool.map(lambda script: run_one(script, base, forks), scripts))
+            return list(pool.map(lambda script: run_one(script, base, forks), scripts))
         finally:
             pool.shutdown(cancel_futures=True)
-        for index, first in enumerate(results):
-            if repeats and first.figures.problems and not first.figures.leaked:
-                results[index] = run_one(first.script, base, forks)
-                results[index].earlier_problems = tuple(first.figures.problems)
-    return results
 
 
 def table(results):

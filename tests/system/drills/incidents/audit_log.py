@@ -5,8 +5,8 @@ import re
 import shutil
 
 from tests.support import mounted
+from tests.support.waiting import wait_until
 from tests.system.drills.harness import load
-from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
 SMALL = {"segmentSize": "64KiB"}
@@ -61,7 +61,7 @@ def other_files_fill_the_disk(fleet):
 
     def make_room():
         ballast.unlink()
-        until("the gate opens by itself", lambda: not fleet.request(fleet.sidecar).denial, 5)
+        wait_until(lambda: not fleet.request(fleet.sidecar).denial, "the gate opens by itself", 5)
 
     fleet.follow_runbook(make_room, None, ARCHIVE="archive")
     fleet.expect_serving()

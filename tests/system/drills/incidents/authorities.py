@@ -9,8 +9,8 @@ from sidecar.core import canonical
 from sidecar.core.objects import beat, short_beat
 from sidecar.core.peers import redis_keys
 from sidecar.runtime.host import signer
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.fleet import DOMAIN
-from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
 
@@ -28,7 +28,7 @@ def roles(*authorities):
         waiting = [one for one, shown in answers if "standby" in shown and one not in signing]
         return len(signing) == 1 and len(waiting) == len(authorities) - 1 and signing + waiting
 
-    return until("one authority signs and the others wait", find)
+    return wait_until(find, "one authority signs and the others wait")
 
 
 def wait_for_beats(*authorities):
@@ -36,7 +36,7 @@ def wait_for_beats(*authorities):
         return sum(one.status().get("committed", 0) for one in authorities)
 
     before = count()
-    until("another authority signs", lambda: count() > before + 1)
+    wait_until(lambda: count() > before + 1, "another authority signs")
 
 
 def start_together(*authorities):
@@ -96,9 +96,9 @@ def the_clock_of_the_signer_jumps(fleet):
     fleet.add_authority(keys=1)
     fleet.start()
     first, second = roles(*fleet.authorities)
-    until("its clock is confirmed", lambda: second.status()["clock_offset_ms"] is not None)
+    wait_until(lambda: second.status()["clock_offset_ms"] is not None, "its clock is confirmed")
     first.shift_clock(-10_000)
-    until("the other takes over", lambda: "standby" in conditions(first))
+    wait_until(lambda: "standby" in conditions(first), "the other takes over")
     first.expect_event("authority", fact="clock-off", level="error")
     first.shift_clock(0)
     end_with_runbook(fleet, first, second)
@@ -126,7 +126,7 @@ def old_and_new_sidecars_hold_several_pieces_of_evidence(fleet):
             peer.set(redis_keys.short_beat_key(DOMAIN, key.key_id), short_beat.encode(twin))
             return condition()
 
-        until("sidecars find beats with one number", sign)
+        wait_until(sign, "sidecars find beats with one number")
 
     sign_twice_until(lambda: len(evidence(new)) >= 3)
     fleet.expect_closed(reason="EG803")
@@ -200,7 +200,7 @@ def the_peers_refuse_the_beats_of_the_only_authority(fleet):
         lines = fleet.authority.events("authority", fact="uncommitted", level="error")
         return next((line for line in lines if "for_seconds" in line), None)
 
-    line = until("the error is repeated", repeated)
+    line = wait_until(repeated, "the error is repeated")
     assert "epochgate check --only peers" in line["advice"]
     output = fleet.follow_runbook(
         lambda: [peer.client.config_set("min-replicas-to-write", 0) for peer in fleet.peers],

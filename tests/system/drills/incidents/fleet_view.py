@@ -5,7 +5,7 @@ import re
 from sidecar.gate.recording.audit_log import INSTANCE_KEY
 from sidecar.runtime.host import signer
 from tests.support import mounted
-from tests.system.drills.harness.members import until
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.scripts import drill
 
 DENY_ALL = """\
@@ -61,7 +61,7 @@ def a_sidecar_without_a_follower_closes_no_other(fleet):
     expect_waiting_fails(fleet, r"1 of 2 .* behind: chat-\w+ \(quarantined.*: stored state\)")
     # The limit on divergence applies after 8 s, and the last lease would end 3.5 s later.
     other = fleet.sidecars[1]
-    until("the other sidecar has served for 12 s", lambda: span_s(fleet.requests(other)) > 12)
+    wait_until(lambda: span_s(fleet.requests(other)) > 12, "the other sidecar has served for 12 s")
 
     def restore():
         sidecar.stop()
@@ -90,9 +90,9 @@ def a_sidecar_is_killed(fleet):
 def one_of_two_authorities_is_away(fleet):
     fleet.start(authorities=2)
     away, sidecar = fleet.authorities[1], fleet.sidecar
-    name = until("the second authority runs", away.status)["beat_key"][:16]
+    name = wait_until(away.status, "the second authority runs")["beat_key"][:16]
     series = f'epochgate_authority_up{{authority="{name}"}}'
-    until("the sidecar gets its beats", lambda: sidecar.metric(series) == 1)
+    wait_until(lambda: sidecar.metric(series) == 1, "the sidecar gets its beats")
     away.kill()
     sidecar.expect_event("authority_state", authority=name, state="silent")
     fleet.expect_finding("authorities", f"authority {name} is silent", result="warning")
@@ -120,9 +120,11 @@ def shift_a_clock(fleet, ms, words):
     sidecar.shift_clock(ms)
     fleet.expect_denials(sidecar)
     sidecar.expect_event("clock", level="warning")
-    until(
-        "the metric shows the offset",  # a round that was slow adds its delay to it
-        lambda: abs(sidecar.metric("epochgate_clock_offset_seconds") - ms / 1000) < 0.4,
+    wait_until(
+        lambda: (
+            abs(sidecar.metric("epochgate_clock_offset_seconds") - ms / 1000) < 0.4
+        ),  # a round that was slow adds its delay to it
+        "the metric shows the offset",
     )
     assert re.search(f"the clock of this machine is .* {words}", fleet.command("status").out)
     fleet.expect_finding("clocks", "sidecar chat-")
@@ -143,7 +145,7 @@ def a_clock_is_three_seconds_behind(fleet):
 @drill("denials-after-an-epoch")
 def a_policy_that_denies_everything_is_rolled_out(fleet):
     fleet.start()
-    until("there is traffic", lambda: len(fleet.requests(fleet.sidecar)) > 20)
+    wait_until(lambda: len(fleet.requests(fleet.sidecar)) > 20, "there is traffic")
     (fleet.folder / "typo.yaml").write_text(DENY_ALL)
     issued = fleet.run("epoch", "issue", "--policy", "typo.yaml", "--keep", "--yes", "--watch")
     assert issued.status == 1, issued.text

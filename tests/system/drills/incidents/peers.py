@@ -5,9 +5,9 @@ import time
 
 from sidecar.core.objects import beat
 from sidecar.deployment.local_fleet.fleet import POLICY
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.drill import LEASE_S
 from tests.system.drills.harness.fleet import DOMAIN
-from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
 HEAD = "eg:{prod}:head"
@@ -38,7 +38,7 @@ def signed_objects(peer):
 def expect_repaired(fleet, peer):
     """Wait until a peer is up to date, and let the quorum depend on it."""
     other = next(one for one in fleet.peers if one is not peer)
-    until(f"{peer.name} has the epoch", lambda: peer.get(HEAD) == other.get(HEAD))
+    wait_until(lambda: peer.get(HEAD) == other.get(HEAD), f"{peer.name} has the epoch")
     other.kill()
 
 
@@ -106,11 +106,11 @@ def all_peers_restart_empty_while_an_authority_runs(fleet):
     embed = fleet.sidecars[1]
     halt = fleet.command("halt", "--scope", "service:embed", "--reason", "drill", "-o", "json")
     fleet.expect_closed(embed, reason="EG90")
-    until("a beat names the halt", lambda: newest_beat(fleet).halts.seq == 1)
+    wait_until(lambda: newest_beat(fleet).halts.seq == 1, "a beat names the halt")
     restart_together(fleet.peers)
     new = fleet.add_sidecar("embed")
     new.start()
-    until("the new sidecar is halted", lambda: fleet.request(new).denial in ("EG901", "EG902"))
+    wait_until(lambda: fleet.request(new).denial in ("EG901", "EG902"), "the new sidecar is halted")
     time.sleep(LEASE_S)  # the leases from before the loss end
     fleet.repair(lambda: fleet.command("clear", json.loads(halt.out)["halt_id"]))
     fleet.add_load(new)
@@ -125,11 +125,11 @@ def all_peers_are_replaced_in_turn_while_a_sidecar_misses_two_epochs(fleet):
     (fleet.folder / "second.yaml").write_text(POLICY)
     fleet.command("epoch", "renew")
     fleet.command("epoch", "issue", "--keep", "--policy", "second.yaml")
-    until("the sidecar has epoch 3", lambda: fleet.sidecar.status()["epoch"]["seq"] == 3)
+    wait_until(lambda: fleet.sidecar.status()["epoch"]["seq"] == 3, "the sidecar has epoch 3")
     for peer in fleet.peers:
         objects = signed_objects(peer)
         restart_together([peer])
-        until(f"{peer.name} is filled", lambda p=peer, o=objects: signed_objects(p) >= o)
+        wait_until(lambda p=peer, o=objects: signed_objects(p) >= o, f"{peer.name} is filled")
     absent.start()
     fleet.add_load(absent)
     fleet.command("epoch", "rollback", "--to", "1", "--watch")

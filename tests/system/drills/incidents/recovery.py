@@ -4,7 +4,8 @@ import json
 import shutil
 
 from sidecar.deployment.local_fleet import configuration
-from tests.system.drills.harness.members import Member, until
+from tests.support.waiting import wait_until
+from tests.system.drills.harness.members import Member
 from tests.system.drills.harness.scripts import drill
 
 
@@ -51,7 +52,7 @@ def the_backup_was_taken_while_the_authority_ran(fleet):
 def the_backup_was_taken_after_a_stop(fleet):
     fleet.prepare()
     fleet.launch()
-    until("the first beat", lambda: fleet.authority.status().get("committed"))
+    wait_until(lambda: fleet.authority.status().get("committed"), "the first beat")
     fleet.authority.stop()
     backup = fleet.authority.copy_state("backup")
     fleet.authority.start()
@@ -119,12 +120,12 @@ def the_first_release_has_stored_no_copy(fleet):
 def the_beat_numbers_have_grown_since_the_backup(fleet):
     fleet.prepare()
     fleet.launch()
-    until("the first beat", lambda: fleet.authority.status().get("committed"))
+    wait_until(lambda: fleet.authority.status().get("committed"), "the first beat")
     fleet.wait_for_copies()
     backup = fleet.authority.copy_state("backup")
     for _ in range(2):
         fleet.authority.restart()
-        until("a beat", lambda: fleet.authority.status().get("committed"))
+        wait_until(lambda: fleet.authority.status().get("committed"), "a beat")
     fleet.add_load(fleet.sidecar)
     lose_disk(fleet, backup)
     for peer in fleet.peers:
@@ -152,12 +153,12 @@ def a_backup_is_started_against_other_peers(fleet):
     twin.start()
     copy = twin.state / "governance"
     old = (backup / "governance/checkpoint").read_bytes()
-    until("the twin writes its log", lambda: (copy / "checkpoint").read_bytes() != old)
+    wait_until(lambda: (copy / "checkpoint").read_bytes() != old, "the twin writes its log")
     twin.stop()
     client = fleet.peers[0].client
     client.set(min(client.keys("*:governance:*"), key=len), (copy / "checkpoint").read_bytes())
     fleet.authority.expect_event("authority", fact="governance-forked")
-    until("the conflict is on record", lambda: verified_or_none(fleet))
+    wait_until(lambda: verified_or_none(fleet), "the conflict is on record")
     output = fleet.follow_runbook(None, AUTHORITY_URL=fleet.authority.url, OTHER_COPY=copy)
     assert "differ from record 3 on" in output
     assert "has also signed another history" in output
@@ -175,9 +176,9 @@ def replace_the_log_key(fleet, after):
         (new,) = (fleet.folder / "new-keys").glob("log-*.key")
         after(lambda: new.replace(fleet.folder / "keys/log-1.key"))
         checkpoint = fleet.authority.state / "governance/tiles/checkpoint"
-        until(
-            "the new log",
+        wait_until(
             lambda: checkpoint.exists() and old["origin"] not in checkpoint.read_text(),
+            "the new log",
         )
 
     fleet.follow_runbook(put_the_key_in_place, NEW_KEYS="new-keys", DRAFT="trust-2.draft.json")
@@ -230,7 +231,9 @@ def the_fleet_moves_to_a_new_domain(fleet):
         new = fleet.add_sidecar("chat", new_trust)
         new.start()
         fleet.add_load(new)
-        problem = until("the sidecar says why", lambda: old.events("trust_file"))[-1]["problem"]
+        problem = wait_until(lambda: old.events("trust_file"), "the sidecar says why")[-1][
+            "problem"
+        ]
         assert "epochgate explain root-keys-lost" in problem
         fleet.remove_load(old)
         old.stop()

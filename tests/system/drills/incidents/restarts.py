@@ -1,7 +1,7 @@
 """Drills in which a process ends, or does not serve after its restart."""
 
+from tests.support.waiting import wait_until
 from tests.system.drills.harness.drill import LEASE_S
-from tests.system.drills.harness.members import until
 from tests.system.drills.harness.scripts import drill
 
 
@@ -33,7 +33,7 @@ def the_only_authority_restarts_with_half_of_its_state_file(fleet):
     authority.kill()
     cut_in_half(authority.state / "authority.json")
     authority.start()
-    until("the authority ends", lambda: authority.has_ended)
+    wait_until(lambda: authority.has_ended, "the authority ends")
     assert "authority.json: damaged" in authority.lines()[-1]
     fleet.expect_closed(reason="EG102")
     fleet.follow_runbook(authority.start, STATE_DIR=authority.state)
