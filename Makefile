@@ -1,5 +1,6 @@
 # Every target below works from a fresh clone: the environment is made on first use, in .venv, from
 # requirements-dev.lock, and made anew when that file or pyproject.toml changes. Nothing needs root.
+# `make demo` has a smaller environment of its own.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -13,7 +14,8 @@ unexport PYTHONDONTWRITEBYTECODE
 VENV := .venv
 PY := $(VENV)/bin/python
 READY := $(VENV)/.installed
-PIP := $(PY) -m pip --disable-pip-version-check --no-input
+PIP_MODULE := python -m pip --disable-pip-version-check --no-input
+PIP := $(VENV)/bin/$(PIP_MODULE)
 # Put before a command that can be silent for minutes on a busy machine.
 PROGRESS := SECONDS=0; while sleep 5 >/dev/null 2>&1 && kill -0 $$$$ 2>/dev/null; do \
   echo "  still running after $$SECONDS s"; done & disown; trap "kill $$!" EXIT;
@@ -25,8 +27,20 @@ COMPILE := $(VENV)/bin/uv pip compile --quiet --universal --python-version 3.11 
   --custom-compile-command 'make lock' $(if $(UPGRADE),--upgrade)
 
 PARALLEL := --numprocesses auto --dist loadfile
-# These suites have targets of their own, and `make campaigns` leaves them out.
-NAMED_SUITES := $(addprefix tests/campaigns/,walkthroughs kubernetes image)
+# The long tests of these paths protect the guarantee, so each change has to pass them.
+GUARANTEE := tests/system/integration tests/system/simulation tests/gate/ext_authz tests/gate/workers \
+  tests/gate/test_run.py tests/gate/test_control_plane.py tests/authority/test_run.py \
+  tests/campaigns/late tests/campaigns/upgrade/test_stored_data.py
+# These have targets of their own, and `make campaigns` leaves them out.
+NAMED_SUITES := $(GUARANTEE) $(addprefix tests/campaigns/,walkthroughs kubernetes image)
+# Runs the long tests of some paths: most of them side by side, and then those with a short lease
+# one by one. A path in TESTS may have only one of these kinds; pytest then has the status 5.
+MAY_FIND_NONE := $(if $(TESTS),|| [ $$? = 5 ])
+long_tests = status=0; \
+  $(PY) -m pytest $(PARALLEL) -m 'campaign and not short_lease' $(1) $(MAY_FIND_NONE) || status=1; \
+  $(PY) -m pytest -m short_lease $(1) $(MAY_FIND_NONE) || status=1; \
+  exit $$status
+DEMO := build/demo-env
 
 COMPILED := build/compiled
 # What goes into a wheel, and what the source distribution has besides.
@@ -35,23 +49,32 @@ OTHER_SOURCES := tests tools .ci .github Makefile Dockerfile .dockerignore $(wil
 # Finds the files and folders with a marker, so that pytest need not import the others.
 marked = -m $(1) $$(grep -rlF --include='*.py' pytest.mark.$(1) tests | sed 's,/conftest.py,,' | sort)
 
-.PHONY: help demo test walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
+.PHONY: help demo test guarantee changed time-limits walkthroughs campaigns compiled test-compiled check lint types layers format coverage simulate \
   simulate-long decade model late chaos peers drills evidence mutants interop expressions fuzz fuzz-differential docs site policies bench \
   clients first-minute kubernetes plain image breakages latency instructions dist lock programs venv clean FORCE
 
 help: ## list the usual targets; ALL=1 adds single suites and checks
 	@awk -F ':.*## ' '/^[a-z-]+:.* ##$(if $(ALL),+) / { printf "  make %-18s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-demo: $(READY) ## peers, authority, sidecar and upstream on this machine; see the gate work (ARGS=...)
-	@$(VENV)/bin/epochgate demo $(ARGS)
+demo: $(DEMO)/.installed ## peers, authority, sidecar and upstream on this machine; see the gate work (ARGS=...)
+	@$(DEMO)/bin/epochgate demo $(ARGS)
 
 # tests/conftest.py says how many files run at the same time.
 test: $(READY) ## run the tests (ARGS="tests/core -k lease")
-	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign' --ignore=tests/campaigns --ignore=tests/system/integration)
+	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) -m 'not campaign and not short_lease' --ignore=tests/campaigns --ignore=tests/system/integration)
+
+check: $(READY) ## what each change has to pass: lint, layers, types, test and guarantee
+	@$(PY) -m tools.suites check
+
+changed: $(READY) ## run the long suites for the paths that you have changed (SINCE=COMMIT, ARGS=--list)
+	@$(PY) -m tools.suites changed $(if $(SINCE),--since '$(SINCE)') $(ARGS)
+
+guarantee: $(READY) ### run real sidecars, the simulation's fixed seeds, late writes, and the stored data of all releases
+	@$(call long_tests,$(GUARANTEE))
 
 # These tests do not depend on each other, and one file has most of them, so each worker takes the next test.
 walkthroughs: $(READY) ### run the commands that people type, against whole fleets and fresh installations
-	@$(PY) -m pytest $(or $(ARGS),--numprocesses auto --dist loadgroup tests/campaigns/walkthroughs)
+	@$(if $(ARGS),$(PY) -m pytest $(ARGS),$(call long_tests,--dist loadgroup tests/campaigns/walkthroughs))
 
 kubernetes: $(READY) ### install the chart in a real cluster, and run its pods (needs root, cgroup v1, `make programs`)
 	@$(PY) -m pytest $(or $(ARGS),tests/campaigns/kubernetes)
@@ -68,10 +91,8 @@ first-minute: $(READY) ### install, then `epochgate up` in front of llama.cpp, M
 clients: $(READY) ### run real SDKs, servers and proxies with a real gate (needs go, java, node, chromium; ARGS=NAME)
 	@$(PY) -m tests.system.clients $(ARGS)
 
-campaigns: $(READY) ## run the long tests: whole fleets under faults, damaged logs, upgrades, conformance, models, simulations
-	@$(PY) -m pytest $(or $(ARGS),$(PARALLEL) $(call marked,campaign) $(addprefix --ignore=,$(NAMED_SUITES)))
-
-check: lint types layers coverage ## everything that must hold before a change is merged
+campaigns: $(READY) ## run the other long tests: fleets under faults, damaged logs, upgrades, conformance (TESTS=FOLDER)
+	@$(if $(ARGS),$(PY) -m pytest $(ARGS),$(call long_tests,$(or $(TESTS),tests) $(addprefix --ignore=,$(NAMED_SUITES))))
 
 lint: $(READY) ### ruff: rules and formatting
 	@$(PY) -m ruff check .
@@ -158,6 +179,9 @@ policies: $(READY) ### compile the expressions of policies/ into the package, af
 latency: $(READY) ### compare the latency of the gate with that of the merge base (ARGS="--base COMMIT")
 	@$(PY) -m benchmarks.latency $(ARGS)
 
+time-limits: $(READY) ### check the limits on CPU time and on delays; run it on an idle machine
+	@$(PY) -m pytest benchmarks/test_time_limits.py $(ARGS)
+
 instructions: $(READY) ### fail if a request takes 3 % more instructions than at the merge base (needs valgrind; ARGS=COMMIT)
 	@$(PY) -m benchmarks.instructions --guard $(ARGS)
 
@@ -174,6 +198,7 @@ lock: $(READY) ## pin the dependencies with hashes (UPGRADE=1 for the newest)
 	@$(COMPILE) pyproject.toml --extra extauthz --output-file requirements.lock
 	@$(COMPILE) pyproject.toml --extra demo --group dev --output-file requirements-dev.lock
 	@$(COMPILE) pyproject.toml --group build --constraint requirements-dev.lock --output-file requirements-build.lock
+	@$(COMPILE) pyproject.toml --extra demo --group editable --constraint requirements-dev.lock --output-file requirements-demo.lock
 	@$(COMPILE) --group fuzz --output-file requirements-fuzz.lock
 	@$(COMPILE) --group site --output-file requirements-site.lock
 	@$(COMPILE) --group dist --output-file requirements-dist.lock
@@ -193,6 +218,8 @@ clean: ## remove the environment, caches and build results
 
 # Two steps, so that an edit of pyproject.toml does not check every wheel again.
 $(VENV)/.locked: requirements-dev.lock
+$(DEMO)/.locked: requirements-demo.lock
+$(VENV)/.locked $(DEMO)/.locked:
 	@for python in $(PYTHON); do \
 	  if "$$python" -c 'import sys, ensurepip, venv; sys.exit(sys.version_info < (3, 11))' \
 	    >/dev/null 2>&1; then found="$$python"; break; fi; \
@@ -204,10 +231,10 @@ $(VENV)/.locked: requirements-dev.lock
 	  echo "  make $(or $(MAKECMDGOALS),test) PYTHON=/path/to/python3.11" >&2; \
 	  exit 1; \
 	fi; \
-	echo "making $(VENV) with $$found ($$("$$found" -c 'import platform; print(platform.python_version())'))"; \
-	$(PROGRESS) "$$found" -m venv $(VENV)
-	@echo "installing the $$(grep -c '==' $<) packages of $<, hashes checked; this happens once and can take minutes"
-	@$(PROGRESS) $(PIP) install --quiet --require-hashes -r requirements-dev.lock
+	echo "making $(@D) with $$found ($$("$$found" -c 'import platform; print(platform.python_version())'))"; \
+	$(PROGRESS) "$$found" -m venv --clear $(@D)
+	@echo "installing the $$(grep -c '==' $^) packages of $^, hashes checked; this happens once"
+	@$(PROGRESS) $(@D)/bin/$(PIP_MODULE) install --quiet --require-hashes -r $^
 	@touch $@
 
 $(VENV)/.fuzzer: requirements-fuzz.lock $(READY)
@@ -260,7 +287,7 @@ dist/SHA256SUMS: build/wheel/.built build/other.sums build/dist-env/.installed b
 	@echo "building the files of the release"
 	@$(PROGRESS) $(PY) -m tools.dist
 
-$(READY): $(VENV)/.locked pyproject.toml
-	@echo "installing Epochgate into $(VENV)"
-	@$(PROGRESS) $(PIP) install --quiet --no-deps --no-build-isolation --editable .
+$(READY) $(DEMO)/.installed: %/.installed: %/.locked pyproject.toml
+	@echo "installing Epochgate into $(@D)"
+	@$(PROGRESS) $(@D)/bin/$(PIP_MODULE) install --quiet --no-deps --no-build-isolation --editable .
 	@touch $@

@@ -13,7 +13,7 @@ from tests.support.paths import ROOT
 from tools import dist, release_tag
 
 WORKFLOWS = sorted((ROOT / ".github/workflows").iterdir())
-CI, RELEASE = (yaml.safe_load(path.read_text()) for path in WORKFLOWS)
+CI, FULL, RELEASE = (yaml.safe_load(path.read_text()) for path in WORKFLOWS)
 TAG = f"v{__version__}"
 
 
@@ -27,15 +27,17 @@ def test_the_workflows_pass_actionlint():
     assert (done.returncode, done.stdout + done.stderr) == (0, "")
 
 
-def test_a_release_is_built_by_the_workflow_of_every_change_after_the_tag_is_checked():
-    assert commands(CI["jobs"]["test"])[-2:] == [".ci/run", "make dist"]
-    assert RELEASE["jobs"]["build"]["uses"] == "./.github/workflows/ci.yaml"
+def test_a_release_is_built_by_the_nightly_workflow_after_the_tag_is_checked():
+    assert commands(CI["jobs"]["test"])[-1] == ".ci/run"
+    assert commands(FULL["jobs"]["test"])[-1] == ".ci/full"
+    assert {"schedule", "workflow_call"} <= FULL[True].keys()  # YAML reads the key `on` as true
+    assert RELEASE["jobs"]["build"]["uses"] == "./.github/workflows/full.yaml"
     order = {name: job.get("needs") for name, job in RELEASE["jobs"].items()}
     assert order == {"tag": None, "build": "tag", "draft": "build", "pypi": "draft"}
 
 
 def test_no_job_that_runs_our_code_may_write():
-    for workflow in (CI, RELEASE):
+    for workflow in (CI, FULL, RELEASE):
         for job in workflow["jobs"].values():
             if "write" in job.get("permissions", workflow["permissions"]).values():
                 assert "actions/checkout" not in str(job["steps"])

@@ -1,11 +1,10 @@
-# Runs .ci/run, as a contributor does, and keeps the files of `make dist` that it has tested.
+# Runs .ci/run, as a contributor does.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
-  workflow_call:
 
 permissions:
   contents: read
@@ -17,7 +16,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 40
     # .ci/run installs packages of Debian, and the tests make namespaces and firewall rules.
     container:
       image: python:3.11-bookworm
@@ -25,7 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
         with:
-          fetch-depth: 0 # The tests of upgrades and of latency run earlier commits.
+          fetch-depth: 0 # The tests of stored data run earlier releases.
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
         with:
@@ -33,11 +32,3 @@ jobs:
       - name: Let root use the clone, which belongs to the user of the runner
         run: git config --global --add safe.directory '*'
       - run: .ci/run
-      # This builds nothing after .ci/run, but fails if that had to leave the release out.
-      - run: make dist
-      - uses: actions/upload-artifact@v4
-        with:
-          name: dist
-          path: dist/
-          if-no-files-found: error
-          retention-days: 7

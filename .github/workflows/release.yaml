@@ -25,7 +25,7 @@ jobs:
     needs: tag
     permissions:
       contents: read
-    uses: ./.github/workflows/ci.yaml
+    uses: ./.github/workflows/full.yaml
 
   draft:
     needs: build
