@@ -109,8 +109,9 @@ async def test_locates_a_decision_although_another_console_has_the_index(tmp_pat
     with (tmp_path / indexer.LOCK_FILE).open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         async with running([tmp_path / "logs"], tmp_path) as subject:
+            await until(lambda: subject.complaints)
             with pytest.raises(ApiError, match=r"its own state\.dir"):
-                await until(lambda: subject.complaints) or await subject.read(print)
+                await subject.read(print)
             (location,) = await subject.locate(sample.decision_id)
             assert (location.record, location.folder in written.folders) == (sample, True)
             assert await subject.locate(f"{'0' * 16}-{sample.seq}") == []
