@@ -52,7 +52,7 @@ jobs:
           GIT_URL: ${{ vars.EPOCHGATE_GIT_URL }}
         run: |
           python3 -m venv "$RUNNER_TEMP/epochgate"
-          "$RUNNER_TEMP/epochgate/bin/pip" install --quiet "epochgate @ git+${GIT_URL:?set the variable EPOCHGATE_GIT_URL}"
+          "$RUNNER_TEMP/epochgate/bin/pip" install --quiet "epochgate[policy] @ git+${GIT_URL:?set the variable EPOCHGATE_GIT_URL}"
           echo "$RUNNER_TEMP/epochgate/bin" >> "$GITHUB_PATH"
       - name: Test the policies
         run: |
@@ -93,28 +93,34 @@ jobs:
     concurrency: epochgate-publish
     timeout-minutes: 10
     steps:
-      - uses: actions/checkout@v5
-        with:
-          path: fleet
-          persist-credentials: false
       - name: Install Epochgate
         env:
           GIT_URL: ${{ vars.EPOCHGATE_GIT_URL }}
         run: |
           python3 -m venv "$RUNNER_TEMP/epochgate"
-          "$RUNNER_TEMP/epochgate/bin/pip" install --quiet "epochgate @ git+${GIT_URL:?set the variable EPOCHGATE_GIT_URL}"
+          "$RUNNER_TEMP/epochgate/bin/pip" install --quiet "epochgate[policy] @ git+${GIT_URL:?set the variable EPOCHGATE_GIT_URL}"
           echo "$RUNNER_TEMP/epochgate/bin" >> "$GITHUB_PATH"
+      - uses: actions/checkout@v5
+        with:
+          path: fleet
+          ref: main # as it is now, which a job that waited or is run again may not expect
+          persist-credentials: false
       - name: Publish the draft if it fits the files and has its signatures
         id: plan
         working-directory: fleet
         env:
           PASSWORD: ${{ secrets.EPOCHGATE_WRITER }}
         run: |
+          # An older commit may have a signed draft that was reverted since.
+          if [ "$(git rev-parse HEAD)" != "$GITHUB_SHA" ]; then
+            echo "Nothing was published, because $GITHUB_SHA is not the newest commit of main." | tee -a "$GITHUB_STEP_SUMMARY"
+            exit 0
+          fi
           trap 'rm -f passwords/writer' EXIT
           (umask 077 && mkdir -p passwords && echo "${PASSWORD:?set the secret EPOCHGATE_WRITER}" > passwords/writer)
           # This replaces a draft that does not fit the files, so such a draft is never published.
           status=0
-          epochgate epoch plan --draft draft.json -o markdown | tee -a "$GITHUB_STEP_SUMMARY" || status=$?
+          epochgate epoch plan --strict --draft draft.json -o markdown | tee -a "$GITHUB_STEP_SUMMARY" || status=$?
           if [ "$status" != 83 ]; then exit "$status"; fi
           epochgate epoch plan --draft draft.json -o json > "$RUNNER_TEMP/plan.json" || [ $? = 83 ]
           if grep -q '^ *"complete": true' "$RUNNER_TEMP/plan.json"; then

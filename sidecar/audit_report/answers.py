@@ -175,9 +175,8 @@ def _doubts(report: Report) -> Iterator[str]:
     if report.changes is None:
         yield "a report about one person does not include the settings of the gates"
     else:
-        yield from (
-            d for one in report.changes.changes if one.kind == "settings" for d in one.doubts
-        )
+        judged = (one for one in report.changes.changes if one.kind in ("settings", "trust"))
+        yield from (doubt for one in judged for doubt in one.doubts)
 
 
 def _wrongly_served(report: Report) -> _Found:
@@ -206,6 +205,11 @@ def _wrongly_served(report: Report) -> _Found:
     gaps = _gaps(report)
     if report.stops is None:
         gaps.append("a report about one person does not examine halts and model files")
+    if files.before_noticed:
+        gaps.append(
+            f"{plural(files.before_noticed, 'request was', 'requests were')} served in the last "
+            "seconds before a gate noticed that its model files had been replaced"
+        )
     if files.cannot_tell:
         gaps.append(f"{files.doubts[0]} ({plural(files.cannot_tell, 'request')})")
     # A denied request was not served, whatever the policy says. Those of a halt are never replayed.

@@ -5,7 +5,7 @@ from pathlib import Path
 from sidecar.audit.read.verifier import RecordCallback, VerificationReport
 from sidecar.audit_report import not_proved, summary
 from sidecar.audit_report.changes import collector as changes
-from sidecar.audit_report.changes.collector import AdoptedTrust
+from sidecar.audit_report.changes.trust_changes import AdoptedTrust
 from sidecar.audit_report.decisions import collector as decisions
 from sidecar.audit_report.document import Report
 from sidecar.audit_report.filing import layout, stored
@@ -146,13 +146,13 @@ def _first_epoch_ms(governance: Governance) -> int | None:
 
 
 def _adopted_trust(governance: Governance) -> list[AdoptedTrust]:
-    bodies = {document.sha256: document.body for document in governance.history.chain}
+    documents = {document.sha256: document for document in governance.history.chain}
     adopted: dict[str, AdoptedTrust] = {}
     records = (record for log in governance.logs for record in log.records)
     for record in sorted(records, key=lambda record: record.ts):
         if isinstance(record, StateChangeRecord) and record.type == "trust":
             sha256 = str(record.detail.get("sha256"))
-            if sha256 in bodies:
+            if sha256 in documents:
                 place = RecordRef(record.inst, record.seq)
-                adopted.setdefault(sha256, AdoptedTrust(bodies[sha256], record.ts, place))
+                adopted.setdefault(sha256, AdoptedTrust(documents[sha256], record.ts, place))
     return list(adopted.values())

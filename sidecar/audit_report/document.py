@@ -65,6 +65,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
             stopped requests, and `note` for a regular change.
         section: Number of the section with the details.
         text: A few sentences, of which the first says what happened.
+        is_partial: Whether it is about a halt of only some requests.
     """
 
     kind: FindingKind
@@ -72,6 +73,7 @@ class Finding(msgspec.Struct, frozen=True, kw_only=True):
     section: int
     at_ms: int | None = None
     text: str
+    is_partial: bool = False
 
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ Each finding begins with what happened, in words that need no knowledge of Epoch
 follows, by name. Key IDs and text that somebody typed come last, if at all.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby, pairwise
 
 from sidecar.audit_report import unsigned_tail, weakenings
@@ -26,6 +26,7 @@ from sidecar.audit_report.wording import (
     holders,
     listed,
     plural,
+    reason_text,
     sentence,
     shortened,
     time_text,
@@ -45,6 +46,7 @@ _GRAVEST_FIRST: tuple[FindingKind, ...] = (
     "let-through",
     "late",
     "model-change",
+    "trust-change",
     "policy-change",
     "settings-change",
     "evidence",
@@ -52,7 +54,6 @@ _GRAVEST_FIRST: tuple[FindingKind, ...] = (
     "halt",
     "containment",
     "gap",
-    "trust-change",
     "requirement",
 )
 _LOG_KINDS: dict[str, FindingKind] = {
@@ -82,9 +83,10 @@ _CHANGES: dict[ChangeKind, tuple[FindingKind, FindingLevel, str]] = {
 }
 
 
-def gravity(finding: Finding) -> tuple[int, int, int]:
+def gravity(finding: Finding) -> tuple[int, int, bool, int]:
     """Return a key that sorts the gravest finding first, and equally grave ones by time."""
-    return _LEVELS.index(finding.level), _GRAVEST_FIRST.index(finding.kind), finding.at_ms or 0
+    level, kind = _LEVELS.index(finding.level), _GRAVEST_FIRST.index(finding.kind)
+    return level, kind, finding.is_partial, finding.at_ms or 0
 
 
 def of_report(report: Report, governance: Governance) -> Iterator[Finding]:
@@ -131,14 +133,14 @@ def _rule_changes(report: Report) -> Iterator[Finding]:
     """Yield a finding for each weakening, and for each other epoch that changed the rules."""
     weaker, epochs = weakenings.of_report(report), report.governed.epochs
     for one in weaker:
-        is_settings = one.epoch is None
+        is_settings = one.kind == "settings-change"
         held = "This still held when the period began." if one.is_earlier else ""
         # Rules that were widened long ago are the rules of the period, and no news in each report.
         yield Finding(
-            kind="settings-change" if is_settings else "policy-change",
+            kind=one.kind,
             at_ms=one.at_ms,
             level="note" if one.is_earlier and not is_settings else "warning",
-            section=5 if is_settings else 2,
+            section=5 if one.epoch is None else 2,
             text=" ".join(filter(None, (one.text, one.signed, held))),
         )
     changes = {new.sha256: _changed(old, new) for old, new in pairwise(epochs)}
@@ -278,22 +280,38 @@ def _of_stop(stop: Stop) -> Finding:
         "quarantine": f"Contradictory signed objects stopped gates (a quarantine) {when}",
     }[stop.kind]
     text = lead + ("." if stop.halt is None else f", on the order of {_who(stop.halt)}.")
+    if stop.halt is not None:
+        text += f" The reason given for it was “{shortened(stop.halt.reason, REASON_MAX)}”."
     text += f" The gates refused {counted(stop.counts.refused, 'request')}"
     text += f" and cut off {stop.counts.cut:,} more." if stop.counts.cut else "."
     if stop.state == "in force":
         text += f" The {stop.kind} was still in force at the end of the period."
     elif stop.clears:
         clear = stop.clears[0]
-        text += f" The {stop.kind} was cleared on {time_text(clear.issued_at)} by {_who(clear)}."
-    if stop.halt is not None:
-        text += f" The reason given for it was “{shortened(stop.halt.reason, REASON_MAX)}”."
+        if stop.cleared_at is None:
+            text += f" A clear was drafted on {time_text(clear.issued_at)} and signed by "
+            text += f"{_who(clear)}; no record shows when it arrived."
+        else:
+            text += (
+                f" The {stop.kind} was cleared on {time_text(stop.cleared_at)} by {_who(clear)}."
+            )
     level: FindingLevel = "note" if stop.kind == "drill" else "warning"
-    return Finding(kind="halt", level=level, section=4, at_ms=stop.began_at, text=text)
+    return Finding(
+        kind="halt", level=level, section=4, at_ms=stop.began_at, text=text, is_partial=bool(name)
+    )
 
 
 def _who(order: Order) -> str:
     keys = () if order.signed_by is None else order.signed_by.keys
     return holders((key.key_id, str(key)) for key in keys) or "a signer who was not verified"
+
+
+def _closing_reasons(counts: Mapping[str, int], closures: int) -> str:
+    named = (
+        reason_text(code) + (f" {plural(count, 'time')}" if closures > 1 else "")
+        for code, count in counts.items()
+    )
+    return f" The {'reasons were' if len(counts) > 1 else 'reason was'} {'; '.join(named)}."
 
 
 def _of_changes(changes: Changes) -> Iterator[Finding]:
@@ -305,10 +323,10 @@ def _of_changes(changes: Changes) -> Iterator[Finding]:
         count, when = changes.counts[kind] - len(own) + len(others), time_text(others[0].at_ms)
         text = template.format(f"on {when}" if count == 1 else f"{count:,} times, first on {when}")
         if kind == "containment":
-            text += f" The reason was {others[0].text.partition(': ')[2]}"
+            text += _closing_reasons(changes.closing_reasons, count)
         if doubt := next((doubt for change in others for doubt in change.doubts), None):
-            text += f" The report cannot tell if they became weaker, because {doubt}."
-        elif kind == "settings" and count == len(others):
+            text += f" The report cannot tell if a control became weaker, because {doubt}."
+        elif kind in ("settings", "trust") and count == len(others):
             text += " Nothing became weaker then."
         yield Finding(kind=finding, level=level, section=5, at_ms=others[0].at_ms, text=text)
 

@@ -85,12 +85,12 @@ class TransitKey:
         status, raw = _request(path, body, token)
         reply: object = None
         with suppress(ValueError, RecursionError):
-            reply = json.loads(raw.replace(token.encode(), b"TOKEN"))
+            reply = json.loads(raw)
         if status == HTTPStatus.OK and isinstance(data := _member(reply, "data"), dict):
             return data
         errors = _member(reply, "errors")
         said = " ".join(" ".join(map(str, errors)).split()) if isinstance(errors, list) else ""
-        said = said.replace(token, "TOKEN")[:_SAID_MAX]  # JSON may have escaped parts of it
+        said = said.replace(token, "TOKEN")[:_SAID_MAX]
         advice, exit_code = _advise(status, path, "read" if body is None else "update")
         raise CliError(
             f"Vault: {path}: status {status}{f' ({said})' if said else ''}; {advice}", exit_code

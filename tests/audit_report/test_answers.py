@@ -1,5 +1,7 @@
 """The answers on the first page never claim more than the sections show."""
 
+import re
+from pathlib import Path
 from types import SimpleNamespace
 
 import msgspec
@@ -11,6 +13,8 @@ from sidecar.audit_report.changes.section import Change, ChangedValue, Keeping, 
 from sidecar.audit_report.decisions.section import ModelFiles
 from sidecar.audit_report.document import Report
 from sidecar.audit_report.governed.section import EarlierLoosening, Replay, Section
+from tests.audit_report.builders import Pod
+from tests.audit_report.changes.test_collector import changes_of
 from tests.audit_report.page import samples
 from tests.audit_report.page.samples import clean, epoch, log, with_logs
 
@@ -173,13 +177,32 @@ def test_the_wait_for_the_first_epoch_and_a_restart_are_no_findings():
 
 
 def test_the_finding_for_a_halt_has_its_effect_and_the_names_but_no_key_ids():
-    (finding,) = found_in(replace(clean(), stops=samples.stops.Section((samples.halt(),))))
+    halt = samples.halt()
+    halt = replace(halt, cleared_at=halt.clears[0].issued_at + 48_000)
+    (finding,) = found_in(replace(clean(), stops=samples.stops.Section((halt,))))
     assert finding.text == (
         "All requests were stopped by a halt on 2026-12-01 15:00:00 UTC, on the order of Ada "
-        "Okafor. The gates refused 240 requests and cut off 3 more. The halt was cleared on "
-        "2026-12-01 16:00:00 UTC by Ada Okafor and Bob Lindqvist. The reason given for it was "
-        "“Leak of prompts”."
+        "Okafor. The reason given for it was “Leak of prompts”. The gates refused 240 requests and "
+        "cut off 3 more. The halt was cleared on 2026-12-01 16:00:48 UTC by Ada Okafor and Bob "
+        "Lindqvist."
     )
+
+
+def test_a_halt_of_all_requests_comes_before_an_earlier_one_of_a_model():
+    whole = samples.halt()
+    partial = replace(whole, scope="model:big", began_at=whole.began_at - 1000)
+    found = found_in(replace(clean(), stops=samples.stops.Section((partial, whole))))
+    assert min(found, key=findings.gravity).text.startswith("All requests")
+    assert "A clear was drafted on 2026-12-01 16:00:00 UTC" in found[0].text
+
+
+def test_each_reason_for_a_closed_gate_has_its_own_count():
+    pod = Pod(Path("unwritten"))
+    for at, reason in ((0, "EG206"), (2, "EG206"), (4, "EG403")):
+        pod.add("transition", {"to": "contained", "reason": reason, "causes": []}, at=at)
+        pod.add("transition", {"to": "running"}, at=at + 1)
+    (finding,) = found_in(replace(clean(), changes=changes_of(pod)))
+    assert re.search(r"3 times.*EG206 \(.*\) 2 times; EG403 \(.*\) 1 time\.", finding.text)
 
 
 def test_the_answer_about_models_names_model_files_policy_and_version_and_what_it_counts():

@@ -3,7 +3,8 @@
 * The record of a decision names only some of these. The others are in earlier records of the same
   process, or of the main process if a worker has decided.
 * A measurement ends with its process, because files can be replaced while no sidecar runs.
-* The records are not verified. The signatures of the epoch are, if a trust document is given.
+* The records are not verified. The signatures of the epoch are, with the trust document of the time
+  of the decision, if that is given or the given one descends from it.
 """
 
 import re
@@ -17,9 +18,11 @@ import msgspec
 from sidecar.audit.format import log_start, segments
 from sidecar.audit.read import journal_set, lookup, provenance, provenance_check
 from sidecar.core import envelope
+from sidecar.core.instant import WallMs
 from sidecar.core.log import record
-from sidecar.core.log.record import DecisionRecord, StateChangeRecord
+from sidecar.core.log.record import DecisionRecord, RolloutVariant, StateChangeRecord
 from sidecar.core.objects import epoch, signers
+from sidecar.core.objects import trust as trust_document
 from sidecar.core.objects.signers import SignedBy
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
@@ -28,6 +31,10 @@ from sidecar.core.wording import format_time_ms
 PROCESS_TYPES = ("start", "runtime", "stop")
 
 _WORKER_SUFFIX = re.compile(r"-worker-[0-9]+\Z")
+_VARIANTS: dict[RolloutVariant, str] = {
+    "within": "this pod was within the percentage, so the main rules of the policy decided",
+    "otherwise": "this pod was outside the percentage, so the rules in rollout.otherwise decided",
+}
 _ABSENT = "was pruned, or is in a log that was not given"
 
 
@@ -39,6 +46,7 @@ class Circumstances(msgspec.Struct, frozen=True, kw_only=True):
         model_files: Digests by name in `integrity.files`; None for one without a digest.
         changed_ms: When the same process next measured other model files.
         policy_sha256: None if the sidecar had no policy; likewise `epoch`.
+        rollout: The variant of the policy that decided, if it has a rollout.
         cannot_tell: For each other field that lacks a value, the reason.
     """
 
@@ -49,6 +57,7 @@ class Circumstances(msgspec.Struct, frozen=True, kw_only=True):
     epoch: int | None
     signed_by: SignedBy | None
     version: str | None
+    rollout: RolloutVariant | None = None
     cannot_tell: dict[str, str]
 
     def rows(self) -> list[tuple[str, str]]:
@@ -65,6 +74,7 @@ class Circumstances(msgspec.Struct, frozen=True, kw_only=True):
             ("Model", self.model or told["model"]),
             ("Model files", "; ".join(files) or told["model_files"]),
             ("Policy", f"sha256:{self.policy_sha256}" if self.policy_sha256 else none),
+            ("Rollout", "" if self.rollout is None else _VARIANTS[self.rollout]),
             ("Epoch", none if self.epoch is None else str(self.epoch)),
             ("Signed by", str(self.signed_by or told.get("signed_by", ""))),
             ("Version", f"Epochgate {self.version}" if self.version else told["version"]),
@@ -72,8 +82,15 @@ class Circumstances(msgspec.Struct, frozen=True, kw_only=True):
         return [(label, text) for label, text in rows if text]
 
 
-def find(decision: DecisionRecord, logs: Iterable[Path], trust: Trust | None) -> Circumstances:
+def find(
+    decision: DecisionRecord,
+    logs: Iterable[Path],
+    trust: Trust | None,
+    unverified: Iterable[bytes] = (),
+) -> Circumstances:
     """Read the logs of the sidecar of a decision, which may be among those of other sidecars.
+
+    `unverified` may have versions of the trust document from before `trust`.
 
     Raises:
         ProtocolError: AUDIT_CHAIN_BREAK if a segment is missing.
@@ -83,7 +100,25 @@ def find(decision: DecisionRecord, logs: Iterable[Path], trust: Trust | None) ->
     own = [log for log in logs if journal_set.claimed_name(log) in names]
     lines = chain.from_iterable(map(segments.lines, own))
     changes = provenance.state_changes(lines, ("trust", "epoch", *PROCESS_TYPES))
-    return select(decision, since_last_gap(decision, changes, own), trust)
+    found = since_last_gap(decision, changes, own)
+    if trust is not None:
+        recorded = (one.detail.get("envelope") for one in found if one.type == "trust")
+        raws = (*unverified, *(text.encode() for text in recorded if isinstance(text, str)))
+        trust = _trust_of_that_time(decision, trust, raws)
+    return select(decision, found, trust)
+
+
+def _trust_of_that_time(decision: DecisionRecord, trust: Trust, raws: Iterable[bytes]) -> Trust:
+    """Go back from a trusted document to that of a decision. Each names the digest of the last."""
+    earlier: dict[str | None, Trust] = {}
+    for raw in raws:
+        with suppress(ProtocolError):
+            body = trust_document.parse_unverified(raw)
+            document = trust_document.parse(raw, WallMs(body.issued_at))
+            earlier[document.sha256] = document
+    while trust.version > (decision.trust_v or trust.version) and trust.body.prev_sha256 in earlier:
+        trust = earlier[trust.body.prev_sha256]
+    return trust
 
 
 def since_last_gap(
@@ -133,6 +168,7 @@ def select(
         model_files=files,
         changed_ms=next(changed, None) if is_known else None,
         policy_sha256=decision.policy_sha,
+        rollout=decision.rollout or None,
         epoch=decision.epoch.seq if decision.epoch else None,
         signed_by=signed_by,
         version=str(version) if version else None,
@@ -204,6 +240,12 @@ def _signers(
     if envelopes.epoch is None:
         return None, f"the record with the signed epoch {_ABSENT}"
     why = "no trust document was given to check the signatures with"
+    if trust is not None and trust.version > (decision.trust_v or trust.version):
+        why = (
+            f"the sidecar had version {decision.trust_v} of the trust document, and later ones may "
+            "have other keys and names; give that version with --trust"
+        )
+        trust = None
     if trust is not None:
         try:
             return provenance_check.epoch_signers(decision, envelopes, trust), None

@@ -11,19 +11,18 @@ from dataclasses import dataclass, field
 import msgspec
 
 from sidecar.audit.format import counted_denials
-from sidecar.audit_report.changes import closures, keeping, setup
+from sidecar.audit_report.changes import closures, keeping, setup, trust_changes
 from sidecar.audit_report.changes.closures import Startup
 from sidecar.audit_report.changes.model_files import Replacements
 from sidecar.audit_report.changes.section import Change, ChangedValue, Kind, Section
 from sidecar.audit_report.changes.setup import Setup
+from sidecar.audit_report.changes.trust_changes import AdoptedTrust
 from sidecar.audit_report.decisions.running_models import Services, main_log
 from sidecar.audit_report.governed.approvals import ApprovedModels
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.record_ref import RecordRef
-from sidecar.audit_report.wording import counted, reason_text, time_text
+from sidecar.audit_report.wording import counted, reason_text
 from sidecar.core.log.record import StateChangeRecord
-from sidecar.core.objects import signers
-from sidecar.core.objects.trust import Role, RoleKeys, TrustBody
 from sidecar.policy.diff.settings_review import review_settings
 
 CHANGES_MAX = 200  # listed changes of each kind; the earliest are kept
@@ -32,15 +31,6 @@ RULES_NAMED = 10  # the most frequent pairs of reason and rule in the text of su
 
 _WHAT: dict[Kind, str] = {"settings": "settings", "code": "code"}
 _NO_VALUES = "The settings of the sidecar changed. Their values are not recorded by this version."
-
-
-@dataclass(frozen=True, slots=True)
-class AdoptedTrust:
-    """A trust document of a governance log, with the time and the record of its adoption."""
-
-    body: TrustBody
-    at_ms: int
-    record: RecordRef
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,9 +104,10 @@ class Collector:
         self._replacements = Replacements(self._services)
         self._runs: dict[str, _Run] = {}
         self._earlier: list[tuple[Change, Setup, Setup]] = []  # with the old and the new setup
-        self._trust_documents = {adopted.body.version: adopted for adopted in trust_documents}
+        self._trust_documents = {adopted.document.version: adopted for adopted in trust_documents}
         self._changes: dict[Kind, list[Change]] = {}
         self._counts = Counter[Kind]()
+        self._closing_reasons = Counter[str]()
         self._first_adoptions: dict[int, Change] = {}
         self._measured: dict[str, list[_Measured]] = {}  # by service
         self._known_setups: dict[frozenset[tuple[str, str | None]], Setup] = {}
@@ -275,6 +266,8 @@ class Collector:
                 is_before_epochs=None if first_ms is None else began.at_ms < first_ms,
             )
             self._store(msgspec.structs.replace(began, kind=kind, until_ms=until_ms, text=text))
+            if kind == "containment":
+                self._closing_reasons.update(self._causes)
 
     def _add_gap(self, record: StateChangeRecord) -> None:
         first_ms, last_ms = record.detail.get("first_ms"), record.detail.get("last_ms")
@@ -342,11 +335,13 @@ class Collector:
         for change in (*self._trust_changes(), *self._changes_between_instances(), *replaced):
             self._keep(change)
         listed = [change for changes in self._changes.values() for change in _earliest(changes)]
+        weaker_trust = trust_changes.still_weaker(self._trust_documents, self._period)
         return Section(
             counts=dict(sorted(self._counts.items())),
             changes=tuple(sorted(listed, key=lambda change: change.at_ms)),
+            closing_reasons=dict(sorted(self._closing_reasons.items())),
             left_out=self._counts.total() - len(listed),
-            earlier=tuple(_earliest(list(self._still_weaker()))),
+            earlier=tuple(_earliest([*self._still_weaker(), *weaker_trust])),
             keeping=tuple(
                 keeping.of_log(log, self._runs.get(main_log(log), run).at_end)
                 for log, run in sorted(self._runs.items())
@@ -374,17 +369,11 @@ class Collector:
     def _trust_changes(self) -> Iterator[Change]:
         for version, change in self._first_adoptions.items():
             if version not in self._trust_documents:
-                yield change
+                doubt = f"no governance log has version {version} of the trust document"
+                yield msgspec.structs.replace(change, looser="cannot tell", doubts=(doubt,))
         for version, adopted in self._trust_documents.items():
             if version > 1:
-                before = self._trust_documents.get(version - 1)
-                yield Change(
-                    kind="trust",
-                    at_ms=adopted.at_ms,
-                    record=adopted.record,
-                    text=f"The authority adopted version {version} of the trust document.",
-                    values=trust_differences(before.body, adopted.body) if before else (),
-                )
+                yield trust_changes.describe(adopted, self._trust_documents.get(version - 1))
 
     def _changes_between_instances(self) -> Iterator[Change]:
         for of_service in self._measured.values():
@@ -417,30 +406,3 @@ def _earliest(changes: list[Change]) -> list[Change]:
     return sorted(changes, key=lambda one: (not one.loosened, not one.doubts, one.at_ms))[
         :CHANGES_MAX
     ]
-
-
-def trust_differences(old: TrustBody, new: TrustBody) -> tuple[ChangedValue, ...]:
-    """Return the roles, revocations and limits that differ."""
-    before, after = _trust_values(old), _trust_values(new)
-    return tuple(
-        ChangedValue(name=name, old=value, new=after[name])
-        for name, value in before.items()
-        if value != after[name]
-    )
-
-
-def _trust_values(body: TrustBody) -> dict[str, str | None]:
-    values: dict[str, str | None] = {"version": str(body.version)}
-    for role in Role:
-        keys: RoleKeys = getattr(body.roles, role.value)
-        values[f"{role.value} keys"] = signers.name_keys(sorted(keys.keyids), body) or None
-        values[f"{role.value} keys that must sign"] = str(keys.threshold)
-    quorum, limits = body.quorum, body.limits
-    return values | {
-        "revoked keys": signers.name_keys((key.keyid for key in body.revoked), body) or None,
-        "expires": time_text(body.expires),
-        "peers": f"{quorum.n}, of which {quorum.r} must agree and {quorum.w} must store",
-        "longest lease": f"{limits.ttl_max_ms} ms",
-        "largest clock skew": f"{limits.skew_max_ms} ms",
-        "largest clock drift": f"{limits.drift_ppm} ppm",
-    }

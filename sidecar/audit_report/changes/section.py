@@ -5,6 +5,7 @@ from typing import Literal
 import msgspec
 
 from sidecar.audit_report.record_ref import RecordRef
+from sidecar.core.objects.signers import SignedBy
 from sidecar.policy.diff.findings import LooserWord
 
 # `wait` is the time between the start of a sidecar and the first opening of its gate.
@@ -36,10 +37,13 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         until_ms: End of a containment, wait or gap; None for other kinds, or if it is not recorded.
         text: What happened, as a sentence.
-        looser: Whether new settings are weaker, or no epoch approved the new model files.
-        loosened: What is weaker, each as the end of "The sidecar now ...".
+        looser: Whether new settings or a new trust document are weaker, or no epoch approved
+            the new model files.
+        loosened: What is weaker, each as the end of "The sidecar now ..." or of "The trust
+            document ...".
         doubts: What could not be judged, each as the end of "cannot tell, because ...".
         logs: For model files, all logs that show the replacement; `record` is in the first.
+        signed_by: For a trust document, the root keys of the version before it that signed.
     """
 
     kind: Kind
@@ -52,6 +56,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
     loosened: tuple[str, ...] = ()
     doubts: tuple[str, ...] = ()
     logs: tuple[str, ...] = ()
+    signed_by: SignedBy | None = None
 
 
 class Sink(msgspec.Struct, frozen=True, kw_only=True):
@@ -86,13 +91,16 @@ class Section(msgspec.Struct, frozen=True, kw_only=True):
     Attributes:
         counts: Number of changes of each kind that occurred, including those that are left out.
         changes: In the order of time. Those that are weaker are the last to be left out.
-        earlier: Changes of settings from before the period that were weaker. Their `loosened` has
-            only what still held when the period began. No count includes them.
+        closing_reasons: For each reason code, in how many containments it had a part.
+        earlier: Changes of settings or of the trust document from before the period that were
+            weaker. Their `loosened` has only what still held when the period began. No count
+            includes them.
         keeping: One entry for each log.
     """
 
     counts: dict[Kind, int]
     changes: tuple[Change, ...]
+    closing_reasons: dict[str, int] = {}
     left_out: int = 0
     earlier: tuple[Change, ...] = ()
     keeping: tuple[Keeping, ...] = ()

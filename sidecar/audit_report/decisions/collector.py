@@ -22,6 +22,7 @@ from sidecar.audit_report.decisions.section import (
     Section,
 )
 from sidecar.audit_report.decisions.timeline import DENIED, OBSERVED, PERMITTED, TimelineCounter
+from sidecar.audit_report.decisions.unnoticed_changes import Unnoticed, UnnoticedChanges
 from sidecar.audit_report.governed.approvals import ApprovedModels
 from sidecar.audit_report.period import Period
 from sidecar.audit_report.record_ref import RecordRef
@@ -40,6 +41,7 @@ from sidecar.core.log.record import (
     StateChangeRecord,
 )
 from sidecar.core.reason import BY_CODE
+from sidecar.policy.diff.findings import Looser
 from sidecar.policy.diff.model_review import review_model_files
 
 MODEL_ROWS_MAX = 2000
@@ -176,6 +178,7 @@ class Collector:
         self._timeline = TimelineCounter()
         self._services = running_models.Services()
         self._measured = RunningModels()
+        self._unnoticed = UnnoticedChanges()
         self._first_late: RecordRef | None = None
         self.begin_log("", 0)
 
@@ -190,6 +193,7 @@ class Collector:
 
     def end_log(self, *, is_verified: bool) -> None:
         """End a log. If it did not verify, none of its requests counts as verified."""
+        self._end_measurement()
         if not is_verified:
             for tally, verified in self._verified_before.items():
                 tally.not_verified = tally.requests - verified
@@ -205,14 +209,22 @@ class Collector:
         elif record.type == "runtime":
             models = running_models.models_in(record)
             self._measured.add(self._log, record.ts, models)
+            self._end_measurement(record.ts)
             self._use_models(models, NEVER_MS)
         elif record.type == "start":
+            self._end_measurement()
             self._services.add(self._log, record)
             self._service = self._services.of_log(self._log)
             self._open.clear()
             self._use_models((), 0)
         elif self._since_ms <= record.ts < self._until_ms:
             self._add_counted_denials(record)
+
+    def _end_measurement(self, at_ms: int | None = None) -> None:
+        # For a worker, the main log has already shown when the next measurement came.
+        if at_ms is None and 0 < self._running_until_ms < NEVER_MS:
+            at_ms = self._running_until_ms
+        self._unnoticed.end_measurement(self._log, self._service, self._running, at_ms)
 
     def _use_models(self, models: Models, until_ms: int) -> None:
         self._running, self._running_until_ms = models, until_ms
@@ -221,6 +233,7 @@ class Collector:
     def _add_decision(self, record: DecisionRecord) -> None:
         wall_ms, annotations = record.ts, record.annotations
         if wall_ms >= self._running_until_ms:
+            self._end_measurement()
             self._use_models(*self._measured.of_worker(self._log, wall_ms))
         names = _NO_NAMES if annotations is UNSET else _Names(*map(annotations.get, _NAME_KEYS))
         lacks_model = names == _NO_NAMES and _NEEDS_NO_MODEL.isdisjoint(annotations or ())
@@ -250,6 +263,7 @@ class Collector:
         permits.count += 1
         permits.first_ms = min(permits.first_ms, wall_ms)
         self._open[record.decision_id] = tally
+        self._unnoticed.add_permit(record, self._running)
         if record.reason is not None:
             bucket[OBSERVED] += 1
             self._count_reason(tally.observed, record.reason, record)
@@ -372,6 +386,11 @@ class Collector:
             files={name: tuple(sorted(files[name])) for name in sorted(files)},
             first_ms=min(times, default=None),
             cannot_tell=cannot_tell,
+            before_noticed=sum(
+                one.permits
+                for one in self._unnoticed.found(self._measured)
+                if _may_be_unapproved(one, approved)
+            ),
             doubts=tuple(sorted(doubts)),
         )
 
@@ -391,6 +410,11 @@ class Collector:
         return [
             text.format(counted(count, "request")) for text, count in sentences.items() if count
         ]
+
+
+def _may_be_unapproved(unnoticed: Unnoticed, approved: ApprovedModels) -> bool:
+    files, approvals = dict(unnoticed.models), approved.up_to(unnoticed.epoch, unnoticed.service)
+    return not files or review_model_files(files, approvals, files).looser is not Looser.NO
 
 
 def _epoch_counts(epoch: EpochRef | None, tallies: list[Tally]) -> EpochCounts:

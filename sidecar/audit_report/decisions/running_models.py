@@ -73,3 +73,8 @@ class RunningModels:
         after = bisect.bisect_right(measured, wall_ms, key=lambda measurement: measurement[0])
         until_ms = measured[after][0] if after < len(measured) else NEVER_MS
         return (measured[after - 1][1] if after else ()), until_ms
+
+    def next_digest(self, log: str, name: str, wall_ms: int) -> str | None:
+        """Return the first digest of some files that a log has from a time on."""
+        later = (dict(models) for at_ms, models in self._measured[log] if at_ms >= wall_ms)
+        return next((models[name] for models in later if name in models), None)

@@ -112,7 +112,9 @@ class ModelFiles(msgspec.Struct, frozen=True, kw_only=True):
         files: The names of these files, each with its digests.
         first_ms: The time of the first such request, or None.
         cannot_tell: Further permitted requests for which this is not known.
-        doubts: Why not, each as the end of "cannot tell, because ...".
+        before_noticed: Requests in the last seconds before a sidecar noticed a change to files
+            that were not approved. They may have been served with either files.
+        doubts: Why `cannot_tell` is not known, each as the end of "cannot tell, because ...".
     """
 
     is_included: bool = True
@@ -120,6 +122,7 @@ class ModelFiles(msgspec.Struct, frozen=True, kw_only=True):
     files: dict[str, tuple[str, ...]] = {}
     first_ms: int | None = None
     cannot_tell: int = 0
+    before_noticed: int = 0
     doubts: tuple[str, ...] = ()
 
 

@@ -80,7 +80,10 @@ def _tone(change: Change) -> Tone:
 def _judgement(change: Change) -> Iterator[Content]:
     if change.kind != "model":  # its text says it already
         for text in change.loosened:
-            yield parts.label("weaker", "warning"), f" The sidecar now {text}."
+            subject = "The trust document" if change.kind == "trust" else "The sidecar now"
+            yield parts.label("weaker", "warning"), f" {subject} {text}."
+    if change.signed_by is not None:
+        yield "Signed by ", plain_element("bdi", str(change.signed_by))
     for text in change.doubts:
         yield parts.label("cannot tell", "open"), " ", sentence(text)
 

@@ -228,6 +228,13 @@ def _approval(files: ModelFiles) -> Content:
             f" For {unknown}, it is not known whether the model files were approved, because "
             f"{words.listed(files.doubts, 5)}.",
         ),
+        bool(files.before_noticed)
+        and parts.paragraph(
+            parts.label("cannot tell", "open"),
+            f" {words.plural(files.before_noticed, 'request was', 'requests were')} served in the "
+            "last seconds before a gate noticed that its model files had been replaced. They are "
+            "listed under the old files, but the new ones may have answered.",
+        ),
     ]
 
 

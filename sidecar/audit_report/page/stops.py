@@ -74,7 +74,7 @@ def _stop(stop: Stop, numbers: LogNumbers) -> Html:
         parts.facts(
             ("Scope", "all requests" if stop.scope == "global" else stop.scope),
             ("Ordered", stop.halt is not None and _order(stop.halt)),
-            *(("Cleared", _order(clear)) for clear in stop.clears),
+            *(("Cleared", _order(clear, "Drafted at ")) for clear in stop.clears),
             (
                 "Stopped",
                 stops_requests and f"{counts.refused:,} refused, {counts.cut:,} cut{shared}",
@@ -92,7 +92,7 @@ def _stop(stop: Stop, numbers: LogNumbers) -> Html:
     )
 
 
-def _order(order: Order) -> Content:
+def _order(order: Order, dated: str = "") -> Content:
     signers: Content = parts.label("signatures not checked", "open")
     if order.signed_by is not None:
         signers = ["Signed by ", plain_element("bdi", str(order.signed_by))]
@@ -100,7 +100,7 @@ def _order(order: Order) -> Content:
     if order.recorded_at is not None:
         recorded = ["An authority recorded it at ", parts.time(order.recorded_at), "."]
     return parts.lines(
-        [parts.time(order.issued_at), ", reason given: ", parts.quote(order.reason)],
+        [dated, parts.time(order.issued_at), ", reason given: ", parts.quote(order.reason)],
         signers,
         order.is_void and (parts.label("void", "warning"), " ", _VOID),
         parts.small("Says it is ", parts.quote(order.says_it_is), ". ", recorded),

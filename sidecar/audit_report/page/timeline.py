@@ -131,7 +131,8 @@ def _spans_of_log(log: Log) -> list[_Span]:
 def _span_of_stop(stop: Stop) -> _Span:
     if stop.state == "in force":
         return stop.began_at, None
-    return stop.began_at, max([stop.began_at, *(clear.issued_at for clear in stop.clears[:1])])
+    ends = (stop.cleared_at or clear.issued_at for clear in stop.clears[:1])
+    return stop.began_at, max([stop.began_at, *ends])
 
 
 def _percent(value: float) -> str:

@@ -70,8 +70,9 @@ class KnownStop:
 
     @property
     def ended_at(self) -> int | None:
-        """When the first clear was signed, or None."""
-        return min((clear.issued_at for clear in self.clears.values()), default=None)
+        """When an authority got the first clear, or else when that was drafted; or None."""
+        times = (clear.recorded_at or clear.issued_at for clear in self.clears.values())
+        return min(times, default=None)
 
     @property
     def is_partial(self) -> bool:

@@ -82,7 +82,9 @@ class StopCollector:
         effects = self._effects[stop]
         sums = (sum(column) for column in zip(*map(_numbers, effects), strict=True))
         listed = sorted(sorted(effects, key=_rank)[:EFFECTS_MAX], key=lambda effect: effect.log)
-        clears = sorted(stop.clears.values(), key=lambda order: (order.issued_at, order.id))
+        clears = sorted(
+            stop.clears.values(), key=lambda one: (one.recorded_at or one.issued_at, one.id)
+        )
         return Stop(
             stop.id,
             stop.kind,
@@ -94,11 +96,19 @@ class StopCollector:
             tuple(listed),
             len(effects) - len(listed),
             Counts(*sums),
+            self._cleared_at(stop),
         )
 
+    def _cleared_at(self, stop: KnownStop) -> int | None:
+        recorded = (clear.recorded_at for clear in stop.clears.values())
+        in_logs = (one.cleared.at for one in self._effects[stop] if one.cleared is not None)
+        return min(filter(None, (*recorded, *in_logs)), default=None)
+
     def _state(self, stop: KnownStop) -> State:
-        clears = (clear for clear in stop.clears.values() if not clear.is_void)
-        if any(self._period.overlaps(clear.issued_at, last_ms=None) for clear in clears):
+        # A clear is dated by its draft, and the halt lasts until the signed clear arrives.
+        arrived_at = self._cleared_at(stop) or 0
+        dates = (max(one.issued_at, arrived_at) for one in stop.clears.values() if not one.is_void)
+        if any(self._period.overlaps(at_ms, last_ms=None) for at_ms in dates):
             return "cleared"
         return "drill" if stop.kind == "drill" else "in force"
 

@@ -72,7 +72,7 @@ class Progress:
         return self.has_record and self.cleared is None
 
     def is_ordered_at(self, at: int) -> bool:
-        """Return whether a time lies between the signing of the stop and that of its clear."""
+        """Return whether a time lies between the signing of the stop and its end."""
         ended_at = self.stop.ended_at
         return self.stop.began_at <= at and (ended_at is None or at < ended_at)
 

@@ -20,7 +20,7 @@ class Order(msgspec.Struct, frozen=True):
     Attributes:
         id: The ID of the order itself.
         sha256: Digest of its signed bytes.
-        issued_at: When it was signed.
+        issued_at: When a halt was signed, or a clear was drafted. Its holders may sign much later.
         reason: The reason that the signer typed.
         says_it_is: The name that the signer typed (`--by`). Nothing proves it.
         signed_by: The keys that signed it; None if its signatures could not be checked.
@@ -104,6 +104,8 @@ class Stop(msgspec.Struct, frozen=True):
         effects: One for each log that it concerns.
         effects_left_out: Logs beyond the limit of `effects`. `counts` includes them.
         counts: The sum over all logs, for the whole stop, also outside the period.
+        cleared_at: When the first clear reached an authority or a sidecar; None if no record shows
+            that.
     """
 
     id: str
@@ -116,6 +118,7 @@ class Stop(msgspec.Struct, frozen=True):
     effects: tuple[Effect, ...] = ()
     effects_left_out: int = 0
     counts: Counts = Counts()
+    cleared_at: int | None = None
 
 
 class Section(msgspec.Struct, frozen=True):

@@ -4,8 +4,7 @@ Rules:
 
 * `plan_from_epoch` and `compare_plans` know every field of `EpochPlan`, which tests verify. A field
   that one of them missed would be lost, or would differ without notice.
-* A change is marked as looser only if that is certain: a requirement is removed or relaxed, a scope
-  has new members, or enforcement ends. Policies and route tables are not judged here.
+* Nothing is judged here. `policy/diff/epoch_review.py` decides which changes are looser.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -39,7 +38,7 @@ class Change:
         name: Name of the field, for people.
         before: Old value; None if there was none.
         after: New value; None if the value is removed.
-        looser: Whether the change permits more or requires less than before.
+        looser: Whether the review of the epoch has found that the change is looser.
     """
 
     name: str
@@ -124,7 +123,7 @@ def _show_entry(entry: Entry | None) -> str:
 
 def _field_changes(before: EpochPlan, after: EpochPlan) -> list[Change]:
     fields = [
-        Change(field.name, field.show(old), field.show(new), field.looser(old, new))
+        Change(field.name, field.show(old), field.show(new))
         for field in _FIELDS
         if (old := field.read(before)) != (new := field.read(after))
     ]
@@ -135,32 +134,15 @@ def _field_changes(before: EpochPlan, after: EpochPlan) -> list[Change]:
 class _Field:
     name: str
     read: Callable[[EpochPlan], Any]
-    show: Callable[[Any], str]
-    looser: Callable[[Any, Any], bool]
+    show: Callable[[Any], str] = str
 
 
 def _file_changes(before: dict[str, str], after: dict[str, str]) -> list[Change]:
     return [
-        Change(f"file {name}", before.get(name), after.get(name), looser=name not in after)
+        Change(f"file {name}", before.get(name), after.get(name))
         for name in sorted(before.keys() | after.keys())
         if before.get(name) != after.get(name)
     ]
-
-
-def _never_looser(_before: object, _after: object) -> bool:
-    return False
-
-
-def _is_wider(before: Sequence[str], after: Sequence[str]) -> bool:
-    return bool(before) and (not after or not set(after) <= set(before))
-
-
-def _is_later(before_ms: int, after_ms: int) -> bool:
-    return bool(before_ms) and (not after_ms or after_ms > before_ms)
-
-
-def _is_more(before: int | None, after: int | None) -> bool:
-    return before is not None and (after is None or after > before)
 
 
 def _show_names(empty: str) -> Callable[[Sequence[str]], str]:
@@ -193,40 +175,22 @@ def _show_profile(raw: bytes | None) -> str:
     return f"{profile.parse(raw).name} {canonical.digest(raw)[:SHORT]}"
 
 
-def _is_looser_profile(before: bytes | None, after: bytes | None) -> bool:
-    old, new = (BASELINE if raw is None else profile.parse(raw) for raw in (before, after))
-    return profile.is_looser(old, new)
-
-
-def _field(
-    name: str,
-    read: Callable[[EpochPlan], Any],
-    show: Callable[[Any], str] = str,
-    looser: Callable[[Any, Any], bool] = _never_looser,
-) -> _Field:
-    return _Field(name, read, show, looser)
-
-
 _FIELDS = (
-    _field("policy", lambda plan: plan.policy, _show_policy),
-    _field("routes", lambda plan: plan.routes, _show_routes),
-    _field("profile", lambda plan: plan.profile, _show_profile, _is_looser_profile),
-    _field("enforcement", lambda plan: plan.enforcement, looser=lambda _, new: new == "observe"),
-    _field("services", lambda plan: plan.services, _show_names("all"), _is_wider),
-    _field("regions", lambda plan: plan.regions, _show_names("all"), _is_wider),
-    _field("tenants", lambda plan: plan.tenants, _show_names("all"), _is_wider),
-    _field("instances", lambda plan: plan.instances, _show_names("open"), _is_wider),
-    _field("code", lambda plan: plan.runtime.code_sha256, _show_digests, _is_wider),
-    _field("image", lambda plan: plan.runtime.image_digests, _show_digests, _is_wider),
-    _field("configuration", lambda plan: plan.runtime.config_sha256, _show_digests, _is_wider),
-    _field("max unacked", lambda plan: plan.max_unacked_ms, _show_limit, _is_later),
-    _field("max diverged", lambda plan: plan.max_diverged, _show_count, _is_more),
-    _field("log unsigned", lambda plan: plan.max_checkpoint_age_ms, _show_limit, _is_later),
-    _field("log unacked", lambda plan: plan.max_audit_unacked_ms, _show_limit, _is_later),
-    _field("life", lambda plan: plan.life_ms, units.show_duration, _is_later),
-    _field(
-        "activation",
-        lambda plan: plan.activation,
-        looser=lambda old, _: old == "immediate",
-    ),
+    _Field("policy", lambda plan: plan.policy, _show_policy),
+    _Field("routes", lambda plan: plan.routes, _show_routes),
+    _Field("profile", lambda plan: plan.profile, _show_profile),
+    _Field("enforcement", lambda plan: plan.enforcement),
+    _Field("services", lambda plan: plan.services, _show_names("all")),
+    _Field("regions", lambda plan: plan.regions, _show_names("all")),
+    _Field("tenants", lambda plan: plan.tenants, _show_names("all")),
+    _Field("instances", lambda plan: plan.instances, _show_names("open")),
+    _Field("code", lambda plan: plan.runtime.code_sha256, _show_digests),
+    _Field("image", lambda plan: plan.runtime.image_digests, _show_digests),
+    _Field("configuration", lambda plan: plan.runtime.config_sha256, _show_digests),
+    _Field("max unacked", lambda plan: plan.max_unacked_ms, _show_limit),
+    _Field("max diverged", lambda plan: plan.max_diverged, _show_count),
+    _Field("log unsigned", lambda plan: plan.max_checkpoint_age_ms, _show_limit),
+    _Field("log unacked", lambda plan: plan.max_audit_unacked_ms, _show_limit),
+    _Field("life", lambda plan: plan.life_ms, units.show_duration),
+    _Field("activation", lambda plan: plan.activation),
 )

@@ -226,6 +226,12 @@ def epoch() -> None:
 )
 @runtime_options
 @click.option(
+    "--strict",
+    is_flag=True,
+    help="Sign nothing, and exit with status 65, if a test case beside --policy or --routes "
+    "fails or cannot be run. Without this option, the command only warns.",
+)
+@click.option(
     "--reason",
     default="",
     help="Reason for the new epoch, as free text. The signed epoch contains this text.",
@@ -238,6 +244,7 @@ def issue(
     routes: FileOrDigest | None,
     profile: FileOrDigest | None,
     keep: bool,
+    strict: bool,
     **settings: Any,  # noqa: ANN401, the other fields of EpochPlan, by their names
 ) -> None:
     """Sign the next epoch and publish it to the peers.
@@ -292,6 +299,7 @@ def issue(
         for_services=for_services,
         drops_entries=ALL_ENTRIES in removes,
         files=(policy, routes),
+        strict=strict,
     )
 
 

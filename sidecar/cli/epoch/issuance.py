@@ -214,6 +214,7 @@ def issue_epoch(
     for_services: Sequence[str] = (),
     drops_entries: bool = False,
     files: Sequence[object] = (),
+    strict: bool = False,
 ) -> None:
     """Sign the next epoch, publish it, and wait for the fleet if the options say so.
 
@@ -225,6 +226,7 @@ def issue_epoch(
         for_services: The services that --for names.
         drops_entries: Whether all entries are removed, so that they need not be readable.
         files: The values of --policy and --routes, whose test cases are run.
+        strict: Whether to sign nothing unless these test cases pass.
 
     Raises:
         CliError: nothing was signed, too few peers stored the epoch, it may not have reached a
@@ -240,7 +242,7 @@ def issue_epoch(
         return plan
 
     request = Request(
-        planned_with_keys, signed_before, for_services, drops_entries, options.force, files
+        planned_with_keys, signed_before, for_services, drops_entries, options.force, files, strict
     )
     try:
         prepared = options.target.run(

@@ -42,7 +42,7 @@ from sidecar.core.wording import format_time
 from sidecar.policy.diff.effect import LOOSENS
 from sidecar.policy.diff.loosening import Loosening
 from sidecar.policy.manifests import unmatchable_rules
-from sidecar.policy.testing.before_signing import case_warnings
+from sidecar.policy.testing.before_signing import case_warnings, refuse_if_any
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync import peer_reads
 from sidecar.runtime.sync.peer_failures import CeremonyError
@@ -89,6 +89,7 @@ class Request:
     drops_entries: bool
     force: bool
     files: Sequence[object] = ()  # the values of --policy and --routes, to find their test cases
+    strict: bool = False
 
 
 async def prepare(
@@ -253,7 +254,10 @@ def _run_cases(plan: EpochPlan, request: Request) -> list[str]:
         return []
     plans = [plan.for_service(name) for name in request.for_services] or [plan]
     pairs = dict.fromkeys((own.policy, own.routes) for own in plans)
-    return [*dict.fromkeys(one for pair in pairs for one in case_warnings(request.files, *pair))]
+    found = [*dict.fromkeys(one for pair in pairs for one in case_warnings(request.files, *pair))]
+    if request.strict:
+        refuse_if_any(found)
+    return found
 
 
 def _compare(
@@ -262,15 +266,17 @@ def _compare(
     """Return the changed fields, and what certainly loosens inside policies and route tables."""
     if before is None:
         return [], []
-    loosened = [
-        Loosening(one.services, one.part, one.change)
-        for one in review.findings
-        if one.change.effect is LOOSENS and one.part in ("policy", "routes")
-    ]
-    names = {f"{name}: {one.part}" for one in loosened for name in one.services}
-    names |= {one.part for one in loosened if not one.services}
+    looser = [one for one in review.findings if one.change.effect is LOOSENS]
+    names = {
+        f"{service}: {name}" if service else name
+        for one in looser
+        for name in [one.change.where if one.part == "epoch" else one.part]
+        for service in one.services or [""]
+    }
     changes = epoch_diff.compare_plans(before, plan)
-    return [replace(one, looser=one.looser or one.name in names) for one in changes], loosened
+    in_files = (one for one in looser if one.part in ("policy", "routes"))
+    loosened = [Loosening(one.services, one.part, one.change) for one in in_files]
+    return [replace(one, looser=one.name in names) for one in changes], loosened
 
 
 def _warn_of_observing(plan: EpochPlan) -> list[str]:

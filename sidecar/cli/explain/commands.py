@@ -123,12 +123,15 @@ def _print_finding(
     from sidecar.cli import status  # noqa: PLC0415
     from sidecar.cli.explain import findings  # noqa: PLC0415
     from sidecar.cli.options.peer_options import load_trust  # noqa: PLC0415
+    from sidecar.cli.trust import document_files  # noqa: PLC0415
 
     if decision_id is None:
         finding = findings.of_sidecar(url or status.DEFAULT_URL)
     elif folders:
         trust = None if trust_file is None else load_trust(trust_file)
-        finding = findings.of_request(decision_id.lower(), folders, trust)
+        beside = [] if trust_file is None else document_files.read_all(trust_file.parent)
+        earlier = [one.raw for one in beside]
+        finding = findings.of_request(decision_id.lower(), folders, trust, earlier)
     else:
         raise CliError("--audit: is missing; give the folder `audit.dir` of the sidecar", USAGE)
     if output == "json":

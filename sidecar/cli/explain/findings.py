@@ -148,8 +148,15 @@ def of_sidecar(url: str) -> Finding:
     return Finding(url, f"{state['state']}; {effect}", str(code) if code else None, noted)
 
 
-def of_request(decision_id: str, folders: Sequence[Path], trust: Trust | None = None) -> Finding:
+def of_request(
+    decision_id: str,
+    folders: Sequence[Path],
+    trust: Trust | None = None,
+    earlier: Sequence[bytes] = (),
+) -> Finding:
     """Return what the audit logs say about a request. The records are not verified.
+
+    `earlier` may have versions of the trust document from before `trust`.
 
     Raises:
         CliError: No log contains the decision.
@@ -163,7 +170,7 @@ def of_request(decision_id: str, folders: Sequence[Path], trust: Trust | None = 
             return replace(
                 _of_records(found[0], found[1:]),
                 counted=_counted_like(found[0], log),
-                made_with=circumstances.find(found[0], logs, trust),
+                made_with=circumstances.find(found[0], logs, trust, earlier),
             )
     if (fate := _describe_pruned(decision_id, logs)) is not None:
         raise CliError(fate, 1)

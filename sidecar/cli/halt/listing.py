@@ -248,9 +248,9 @@ def print_stops(stops: Sequence[Stop], *, has_logs: bool) -> None:
         scope = f" of {stop.scope}" if stop.scope not in ("", "global", "drill") else ""
         terminal.print_text("", f"{stop.kind} {stop.id}{scope}")
         if stop.halt is not None:
-            _print_order("ordered", stop.halt)
+            _print_order("ordered", stop.halt, stop.halt.issued_at)
         for clear in stop.clears:
-            _print_order("cleared", clear)
+            _print_order("cleared", clear, clear.recorded_at or stop.cleared_at)
         if has_logs:
             _print_effects(stop)
 
@@ -271,6 +271,7 @@ def stop_as_json(stop: Stop, *, has_logs: bool) -> dict[str, object]:
         "value": value,
         "state": stop.state,
         "issued_at": stop.began_at,
+        "cleared_at": stop.cleared_at,
         "requested_by": stop.halt and stop.halt.says_it_is,
         "reason": stop.halt and stop.halt.reason,
         **{name: fields[name] for name in wanted},
@@ -282,9 +283,11 @@ def _row(stop: Stop) -> list[object]:
     return [stop.id, stop.scope or stop.kind, stop.state, when, reason]
 
 
-def _print_order(title: str, order: Order) -> None:
+def _print_order(title: str, order: Order, at_ms: int | None) -> None:
+    drafted = [("  drafted", format_time_ms(order.issued_at))] * (at_ms != order.issued_at)
     for name, value in (
-        (title, format_time_ms(order.issued_at)),
+        (title, "at a time that only the logs show" if at_ms is None else format_time_ms(at_ms)),
+        *drafted,
         ("  signed by", order.signed_by or "not known"),
         ("  says it is", order.says_it_is),
         ("  reason", order.reason),

@@ -3,6 +3,8 @@
 import os
 import sys
 from collections.abc import Callable
+from contextlib import ExitStack, redirect_stderr, suppress
+from pathlib import Path
 from typing import TypeVar
 
 import click
@@ -15,11 +17,15 @@ T = TypeVar("T")
 YES = click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
 
 
-def can_ask() -> bool:
-    """Return whether a person reads the output and can answer."""
-    streams = (sys.stdin, sys.stdout, sys.stderr)
+def can_answer() -> bool:
+    """Return whether a person types the input."""
     # Some CI systems give their jobs a terminal at which nobody sits.
-    return not os.environ.get("CI") and all(stream and stream.isatty() for stream in streams)
+    return not os.environ.get("CI") and bool(sys.stdin) and sys.stdin.isatty()
+
+
+def can_ask() -> bool:
+    """Return whether a person also reads the output, as a series of questions needs."""
+    return can_answer() and all(stream and stream.isatty() for stream in (sys.stdout, sys.stderr))
 
 
 def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
@@ -37,8 +43,17 @@ def ask(question: str, default: str, convert: Callable[[str], T]) -> T:
 def confirm(question: str, *, yes: bool) -> None:
     """Ask whether to go on, unless `yes` is true or nobody can answer.
 
+    The question appears on the terminal even if the output goes to a pager or a file.
+
     Raises:
         CliError: the answer is no.
     """
-    if not yes and can_ask() and not click.confirm(escape.terminal_line(question), err=True):
-        raise CliError("cancelled; nothing has changed")
+    if yes or not can_answer():
+        return
+    with ExitStack() as stack:
+        if not (sys.stderr and sys.stderr.isatty()):
+            with suppress(OSError):  # then the question goes where the other messages go
+                screen = Path(os.ttyname(sys.stdin.fileno())).open("w")  # noqa: SIM115
+                stack.enter_context(redirect_stderr(stack.enter_context(screen)))
+        if not click.confirm(escape.terminal_line(question), err=True):
+            raise CliError("cancelled; nothing has changed")

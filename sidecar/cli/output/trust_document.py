@@ -2,7 +2,6 @@
 
 import base64
 from collections.abc import Iterator, Sequence
-from itertools import starmap
 
 import msgspec
 
@@ -10,13 +9,11 @@ from sidecar import terminal
 from sidecar.authority.signing.trust_draft import Tally
 from sidecar.core.envelope import PublicKey
 from sidecar.core.objects.signers import ID_DIGITS, name_keys, named_key
-from sidecar.core.objects.trust import Floors, Limits, Quorum, Role, RoleKeys, Trust, TrustBody
+from sidecar.core.objects.trust import Role, Trust, TrustBody
 from sidecar.core.wording import format_time
-from sidecar.runtime.config import units
+from sidecar.policy.diff.trust_review import describe, review_trust
 
 SHORT = ID_DIGITS  # also for digests
-
-Change = tuple[str, str | None, str | None]  # name, value before, value after
 
 
 def print_trust(document: Trust) -> None:
@@ -29,9 +26,9 @@ def print_trust(document: Trust) -> None:
         ("follows", body.prev_sha256 or "-"),
         ("issued", format_time(body.issued_at)),
         ("expires", format_time(body.expires)),
-        ("quorum", _quorum(body.quorum)),
-        ("limits", _limits(body.limits)),
-        ("floors", _floors(body.floors)),
+        ("quorum", describe(body.quorum)),
+        ("limits", describe(body.limits)),
+        ("floors", describe(body.floors)),
     ):
         terminal.print_text(f"{name + ':':9}{value}")
     terminal.print_text()
@@ -48,8 +45,11 @@ def print_trust(document: Trust) -> None:
 
 
 def print_changes(before: TrustBody, after: TrustBody) -> None:
-    """Print the changes between two documents."""
-    terminal.table(["change", "before", "after"], list_changes(before, after))
+    """Print the changes between two documents, and whether the second one is looser."""
+    review = review_trust(before, after)
+    rows = ((one.name, one.before, one.after, one.mark) for one in review.changes)
+    terminal.table(["change", "before", "after", "effect"], rows)
+    terminal.print_text(f"Looser: {review.verdict}")
 
 
 def print_tallies(sides: Sequence[Tally], *documents: TrustBody) -> None:
@@ -90,8 +90,8 @@ def tally_json(side: Tally) -> dict[str, object]:
 def changes_json(before: TrustBody, after: TrustBody) -> list[dict[str, str | None]]:
     """Return the changes between two documents as JSON values."""
     return [
-        {"change": name, "before": old, "after": new}
-        for name, old, new in list_changes(before, after)
+        {"change": one.name, "before": one.before, "after": one.after, "effect": one.mark}
+        for one in review_trust(before, after).changes
     ]
 
 
@@ -100,80 +100,6 @@ def pem(public: PublicKey) -> str:
     der = bytes.fromhex("302a300506032b6570032100") + public  # SubjectPublicKeyInfo of 1.3.101.112
     body = base64.b64encode(der).decode()
     return f"-----BEGIN PUBLIC KEY-----\n{body}\n-----END PUBLIC KEY-----\n"
-
-
-def list_changes(before: TrustBody, after: TrustBody) -> list[Change]:
-    """Return all changes between two documents, except for the version and its links."""
-    values = [
-        ("domain", before.domain, after.domain),
-        ("expires", format_time(before.expires), format_time(after.expires)),
-        ("quorum", _quorum(before.quorum), _quorum(after.quorum)),
-        ("limits", _limits(before.limits), _limits(after.limits)),
-        ("floors", _floors(before.floors), _floors(after.floors)),
-    ]
-    differ: list[Change] = [*starmap(_change, (value for value in values if value[1] != value[2]))]
-    for role in Role:
-        differ += _role_changes(role, before, after)
-    for key, described in after.keys.items():
-        old = before.keys.get(key)
-        if old is not None and old.not_after != described.not_after:
-            differ.append(
-                (f"key {key[:SHORT]} not after", _end(old.not_after), _end(described.not_after))
-            )
-        if old is not None and old.holder != described.holder:
-            differ.append(
-                (f"key {key[:SHORT]} holder", old.holder or None, described.holder or None)
-            )
-    return [*differ, *_revocations(before, after)]
-
-
-def _change(name: str, before: str, after: str) -> Change:
-    return name, before, after
-
-
-def _role_changes(role: Role, before: TrustBody, after: TrustBody) -> Iterator[Change]:
-    old: RoleKeys = getattr(before.roles, role.value)
-    new: RoleKeys = getattr(after.roles, role.value)
-    if old.threshold != new.threshold:
-        yield f"{role.value} threshold", str(old.threshold), str(new.threshold)
-    for key in sorted(set(old.keyids) ^ set(new.keyids)):
-        name = named_key(key, before if key in old.keyids else after)
-        if key in old.keyids:
-            yield f"{role.value} key leaves", str(name), None
-        else:
-            yield (
-                f"{role.value} key joins",
-                None,
-                f"{name} {_end(after.keys[key].not_after)}".rstrip(),
-            )
-
-
-def _revocations(before: TrustBody, after: TrustBody) -> Iterator[Change]:
-    old = {item.keyid for item in before.revoked}
-    new = {item.keyid: item for item in after.revoked}
-    for key in sorted(new.keys() - old):
-        yield "key revoked", None, f"{named_key(key, before)} {new[key].reason}".rstrip()
-    for key in sorted(old - new.keys()):
-        yield "revocation dropped", key[:SHORT], None
-
-
-def _quorum(quorum: Quorum) -> str:
-    return f"{quorum.r} of {quorum.n} peers to run, {quorum.w} to commit a write"
-
-
-def _limits(limits: Limits) -> str:
-    ttl, skew = units.show_duration(limits.ttl_max_ms), units.show_duration(limits.skew_max_ms)
-    return f"ttl at most {ttl}, skew {skew}, drift {limits.drift_ppm}ppm"
-
-
-def _floors(floors: Floors) -> str:
-    epoch = "-" if floors.epoch is None else f"{floors.epoch.seq} ({floors.epoch.sha256[:SHORT]})"
-    beats = " ".join(f"{key[:SHORT]}={seq}" for key, seq in sorted(floors.beat.items()))
-    return f"epoch {epoch}, beats {beats or '-'}, halts {floors.halt}"
-
-
-def _end(not_after: int | None) -> str:
-    return "" if not_after is None else f"until {format_time(not_after)}"
 
 
 def _holder_rows(document: Trust) -> Iterator[list[str]]:

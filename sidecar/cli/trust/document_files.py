@@ -43,14 +43,19 @@ def find_predecessor(known: Trust, draft: Draft, *folders: Path) -> Trust:
     return find_versions(known, *folders).get(draft.body.prev_sha256 or "", known)
 
 
-def find_versions(known: Trust, *folders: Path) -> dict[str, Trust]:
-    """Return digest -> document, for `known` and those in the folders that descend from it."""
+def read_all(*folders: Path) -> list[Draft]:
+    """Return the content of each readable file trust*.json in the folders. Nothing is verified."""
     found: list[Draft] = []
     for path in (path for folder in folders for path in folder.glob("trust*.json")):
         with suppress(OSError, CliError):
             found.append(read_draft(path))
+    return found
+
+
+def find_versions(known: Trust, *folders: Path) -> dict[str, Trust]:
+    """Return digest -> document, for `known` and those in the folders that descend from it."""
     verified = {known.sha256: known}
-    for one in sorted(found, key=lambda one: one.body.version):
+    for one in sorted(read_all(*folders), key=lambda one: one.body.version):
         if before := verified.get(one.body.prev_sha256 or ""):
             with suppress(ProtocolError):
                 verified[one.sha256] = before.open_successor(one.raw, clock.now().wall)

@@ -37,6 +37,7 @@ from sidecar.core.objects.trust import Trust
 from sidecar.core.peers import redis_keys
 from sidecar.core.reason import ProtocolError
 from sidecar.core.wording import format_time
+from sidecar.policy.diff.trust_review import review_trust
 from sidecar.runtime.host import atomic_file, clock
 from sidecar.runtime.host.signer import Signer
 from sidecar.runtime.sync import peer_reads
@@ -151,7 +152,7 @@ def sign_draft(  # noqa: PLR0913, the options of two commands
     """Show the draft of a trust document, and add signatures to its file.
 
     Without `is_typed`, the keys come from a context. Without `asks_always`, the user is asked only
-    if something would stop working.
+    if the draft is looser, or if something would stop working.
     """
     draft, now = read_draft(file), clock.now().wall
     try:
@@ -164,8 +165,12 @@ def sign_draft(  # noqa: PLR0913, the options of two commands
         if output != "json":
             trust_document.print_changes(current.body, draft.body)
             terminal.print_text()
+        review = review_trust(current.body, draft.body)
+        # The question is asked on the terminal, also if the table has gone elsewhere.
+        for clause in review.loosened.values():
+            terminal.print_text(f"warning: version {draft.body.version} {clause}", err=True)
         shown.confirm("Sign", yes=yes or not keys)
-        if asks_always and keys and not shown.is_serious:
+        if (asks_always or review.loosened) and keys and not shown.is_serious:
             questions.confirm(f"Sign version {draft.body.version} ({draft.sha256[:16]})?", yes=yes)
         draft = trust_draft.sign(current, draft, signers, now)
         sides = trust_draft.tallies(current, draft, now)
@@ -182,6 +187,7 @@ def sign_draft(  # noqa: PLR0913, the options of two commands
                 "sha256": draft.sha256,
                 "complete": not missing,
                 "thresholds": [trust_document.tally_json(side) for side in sides],
+                "changes": trust_document.changes_json(current.body, draft.body),
                 **shown.as_json(),
             }
         )

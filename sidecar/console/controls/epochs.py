@@ -20,13 +20,28 @@ from sidecar.core.rules.enforcement import (
     FindBlob,
 )
 from sidecar.core.wording import list_names
-from sidecar.policy.diff.effect import EITHER, LOOSENS
-from sidecar.policy.diff.epoch_review import Review, still_loosened
+from sidecar.policy.diff.effect import LOOSENS
+from sidecar.policy.diff.epoch_review import still_in_force
 from sidecar.policy.diff.findings import UNREAD, Finding
 from sidecar.policy.diff.plain_words import loosening_clause
+from sidecar.policy.diff.rollout_variants import split_place
 
 # `observe_mode` says what these mean now.
 _MODE_FIELDS = (("epoch", "enforcement"), ("policy", "mode"))
+# What teams sign in their daily work. Whatever else is looser gets the banner.
+_PERMITS = (
+    "rule ",
+    "route ",
+    "order",
+    "rollout",
+    "validations",
+    "budgets: models",
+    "budgets: tools",
+    "budgets: tenants",
+    "budgets: regions",
+)
+_SCOPES = ("services", "regions", "tenants", "instances", "life")
+_DIGESTS = ("code", "image", "configuration")
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,33 +112,29 @@ def loosenings(chain: Sequence[Predicate], find: FindBlob, hidden: Hidden) -> li
         find: Returns their files.
         hidden: What the sentences must not contain.
     """
-    found: list[tuple[bool, Statement]] = []
+    found = []
     for new, old in pairwise(chain):
-        review = compare(old, new, find)
-        for one in _remaining(review, old, chain[0], find):
-            is_permit = one.change.where.startswith(("rule ", "route ", "budgets: "))
-            shown = replace(one, change=shown_change(hidden, one.part, one.change))
-            found.append((is_permit, _statement(shown, (old.seq, new.seq))))
-    # A dropped requirement must not stand behind a list of new paths.
-    return [one for _, one in sorted(found, key=lambda pair: pair[0])]
+        for one in still_in_force(compare(old, new, find), old, chain[0], find):
+            if (one.part, split_place(one.change.where)[1]) not in _MODE_FIELDS:
+                shown = replace(one, change=shown_change(hidden, one.part, one.change))
+                found.append(_statement(shown, (old.seq, new.seq), is_permit=_is_permit(one)))
+    return found
 
 
-def _remaining(
-    review: Review, old: Predicate, newest: Predicate, find: FindBlob
-) -> Iterator[Finding]:
-    findings = [one for one in review.findings if (one.part, one.change.where) not in _MODE_FIELDS]
-    if looser := [one for one in findings if one.change.effect is LOOSENS]:
-        clauses = still_loosened(review, old, newest, find)
-        yield from (one for one in looser if loosening_clause(one) in clauses)
-    if unclear := [one for one in findings if one.change.effect is EITHER]:
-        since = compare(old, newest, find).findings
-        parts = {one.part for one in since if one.change.effect in (LOOSENS, EITHER)}
-        yield from (one for one in unclear if one.part in parts)
+def _is_permit(finding: Finding) -> bool:
+    """Return whether a change permits further requests, as opposed to dropping a requirement."""
+    where, after = split_place(finding.change.where)[1], finding.change.after
+    if finding.part == "epoch":
+        return where in _SCOPES or (where in _DIGESTS and after != "any")
+    if where == "tools":
+        return after != "none"
+    return where.startswith(_PERMITS)
 
 
-def _statement(finding: Finding, numbers: tuple[int, int]) -> Statement:
+def _statement(finding: Finding, numbers: tuple[int, int], *, is_permit: bool) -> Statement:
     if finding.change.effect is LOOSENS:
-        return Statement("weaker", f"Epoch {numbers[1]} {loosening_clause(finding)}.", numbers)
+        text = f"Epoch {numbers[1]} {loosening_clause(finding)}."
+        return Statement("permits" if is_permit else "weaker", text, numbers)
     whom = f" for {list_names(finding.services)}" if finding.services else ""
     why = f"its change to {finding.change.where} can work in either direction"
     if finding.change.what == UNREAD:

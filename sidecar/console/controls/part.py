@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from traceback import format_exception
 
-from sidecar.console.controls import epochs, sidecars
+from sidecar.console.controls import epochs, sidecars, trust_documents
 from sidecar.console.controls.epochs import NOT_KNOWN, Modes
 from sidecar.console.controls.sidecars import Approved, Setups
 from sidecar.console.controls.statements import SPAN_MS, Statement, cannot_tell
@@ -53,6 +53,7 @@ class _Controls:
         self._modes: dict[str, Modes] = {}
         self._is_due, self._is_compared = asyncio.Event(), asyncio.Event()
         self._compared = "", 0, _History(())  # the digest of the newest epoch, a time, the result
+        self._of_trust: tuple[str, int, Sequence[Statement]] = "", 0, ()  # likewise
 
     async def run(self) -> None:
         """Compare the epochs whenever the topic needs that."""
@@ -80,7 +81,7 @@ class _Controls:
         running = [one.instance.body for one in seen if one.kind in ("serving", "closed")]
         modes, history = await self._current_modes(serving), await self._history()
         settings = await self._settings(running)
-        found = [*epochs.observe_mode(modes)]
+        found = [*epochs.observe_mode(modes), *await self._trust_statements()]
         if observation is None:
             why = "no peer has returned their status reports"
             found.append(cannot_tell("sidecars have other model files or weaker settings", why))
@@ -94,8 +95,20 @@ class _Controls:
             "default": modes.default,
             "services": modes.services,
             "weaker": _first([one for one in found if one.answer == "weaker"]),
-            "doubts": _first([one for one in found if one.answer != "weaker"]),
+            "permits": _first([one for one in found if one.answer == "permits"]),
+            "doubts": _first([one for one in found if one.answer == "cannot tell"]),
         }
+
+    async def _trust_statements(self) -> Sequence[Statement]:
+        now_ms, (sha256, at_ms, found) = self._context.now().wall, self._of_trust
+        newest = self._context.peers.view.trust.sha256
+        if sha256 != newest or not 0 <= now_ms - at_ms < KEEP_DOUBTFUL_MS:
+            with suppress(TimeoutError):  # a silent peer must not delay the news of observe mode
+                async with asyncio.timeout(WAIT_S):
+                    await self._archive.find_earlier_trust(now_ms)
+            found = [*trust_documents.loosenings(self._archive.documents, now_ms)]
+            self._of_trust = newest, now_ms, found
+        return found
 
     async def _current_modes(self, serving: Sequence[ReportBody]) -> Modes:
         newest = self._context.peers.view.epoch
@@ -124,7 +137,7 @@ class _Controls:
         if newest is None:
             return _History(())  # `observe_mode` says that no epoch was read
         sha256, at_ms, history = self._compared
-        is_sure = all(one.answer == "weaker" for one in history.statements)
+        is_sure = all(one.answer != "cannot tell" for one in history.statements)
         if not 0 <= now_ms - at_ms < (KEEP_MS if is_sure else KEEP_DOUBTFUL_MS):
             self._is_due.set()
         if sha256 != newest.sha256:

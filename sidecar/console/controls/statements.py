@@ -1,4 +1,4 @@
-"""One line below the header of the pages."""
+"""One line about a control, for the banner, the doubts or the history of the pages."""
 
 from typing import Literal, NamedTuple
 
@@ -10,14 +10,15 @@ TEXT_MAX = 400
 
 
 class Statement(NamedTuple):
-    """That a control is weaker, or that the console cannot tell.
+    """That a control is weaker, that more is permitted, or that the console cannot tell.
 
     Attributes:
+        answer: `permits` is for an ordinary, signed change, which needs no attention.
         text: One or two sentences, which are not escaped.
         compare: The numbers of two epochs whose difference shows it.
     """
 
-    answer: Literal["weaker", "cannot tell"]
+    answer: Literal["weaker", "permits", "cannot tell"]
     text: str
     compare: tuple[int, int] | None = None
 

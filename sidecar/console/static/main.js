@@ -6,7 +6,7 @@
 
 import { go } from "./lib/address.js";
 import { isStale, silenceMs, sources, subscribe } from "./lib/api.js";
-import { controlLines, controls, enforcement, isObserved, onControls } from "./lib/controls.js";
+import { controls, enforcement, isObserved, onControls, weakerLines } from "./lib/controls.js";
 import { h, render } from "./lib/dom.js";
 import { count, duration, plural } from "./lib/format.js";
 import { badge, blank, command, notice, showUtc, time } from "./lib/parts.js";
@@ -71,10 +71,8 @@ function showState() {
 }
 
 function showControls() {
-  const { weaker, doubts } = controls();
-  byId("controls").hidden = !weaker[0] && !doubts[0];
-  byId("weaker").hidden = !weaker[0];
-  render(byId("controls"), controlLines());
+  byId("controls").hidden = byId("weaker").hidden = !controls().weaker[0];
+  render(byId("controls"), weakerLines());
   render(byId("weaker"), isObserved(enforcement()) ? badge("observed", "observe mode") : badge("weaker", "weakened"));
   showState();
 }

@@ -9,6 +9,8 @@ Rules:
   date, so it cannot end a halt that its signers have not seen.
 * A halt needs one signature of role halt, or the threshold of role epoch or root. A clear needs the
   threshold of role resume.
+* Resume keys that were replaced can still sign a clear with an earlier date. Such a clear is left
+  out if it names a halt from after their replacement, unless valid keys have cleared that too.
 * The set of orders has a number, which each new order raises, and a digest over the sorted digests
   of the orders. Each beat contains both, so a peer that hides an order must also hide every fresh
   beat.
@@ -20,8 +22,8 @@ Rules:
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
 from functools import cached_property, lru_cache
 from itertools import combinations
 from typing import Annotated, Literal
@@ -117,11 +119,13 @@ class Order:
         sha256: Digest of the signed bytes, hex.
         body: The signed fields.
         raw: The envelope, which is kept as evidence and passed on to others.
+        keys_until: For a clear that was verified with former keys, when they lost their role.
     """
 
     sha256: str
     body: OrderBody
     raw: bytes
+    keys_until: WallMs | None = field(default=None, compare=False)
 
 
 def open_order(raw: bytes, trust: Trust, now: WallMs) -> Order:
@@ -153,7 +157,9 @@ def open_order(raw: bytes, trust: Trust, now: WallMs) -> Order:
     if body.compaction is not UNSET and body.compaction.trust_version > trust.version:
         detail = f"the compaction needs trust version {body.compaction.trust_version}"
         raise ProtocolError(Reason.TRUST_WITHHELD, detail)
-    return Order(verified.sha256, body, raw)
+    is_clear = body.action == "clear"
+    keys_until = trust.replaced_at(Role.RESUME, verified.signers) if is_clear else None
+    return Order(verified.sha256, body, raw, keys_until)
 
 
 def parse_envelope(raw: bytes) -> Envelope:
@@ -331,13 +337,16 @@ class OrderSet:
         a dropped order might be the one that matters.
         """
         more = tuple(more)
-        if len(more) == 1 and more[0].body.action == "halt" and not more[0].body.is_drill:
+        is_halt = len(more) == 1 and more[0].body.action == "halt" and not more[0].body.is_drill
+        if is_halt and more[0].body.halt_id not in self.cleared:
             return self._with_halt(more[0])
         merged = {order.sha256: order for order in self.with_drills}
         for order in more:
             merged.setdefault(order.sha256, order)
         if len(merged) == len(self.orders) + len(self.drills):
             return self
+        for order in _backdated(merged.values()):
+            del merged[order.sha256]
         compactions = [one for one in merged.values() if one.body.compaction is not UNSET]
         newest = OrderSet(tuple(sorted(compactions, key=_rank)[-1:]))
         kept = [merged[key] for key in sorted(merged) if not newest.is_replaced(merged[key])]
@@ -348,15 +357,37 @@ class OrderSet:
         return self if result == self else result
 
     def _with_halt(self, halt: Order) -> "OrderSet":
-        """Return `union` for one halt without a look at each order, because a gate waits for it."""
+        """Return `union` for a halt that is not cleared. A gate waits, so this is quick."""
         orders = _inserted(self.orders, halt)
-        if orders is self.orders or self.is_replaced(halt):
+        if orders is self.orders:
             return self
         result = OrderSet(orders, self.drills)
-        active = self.active if halt.body.halt_id in self.cleared else _inserted(self.active, halt)
+        active = _inserted(self.active, halt)
         # This fills the cached properties. A halt clears nothing and is no compaction.
         vars(result).update(active=active, cleared=self.cleared, compacted_by=self.compacted_by)
         return result
+
+
+def _backdated(orders: Collection[Order]) -> list[Order]:
+    """Return the clears that name a halt from after the time when their keys were replaced."""
+    doubtful = [(one, one.keys_until) for one in orders if one.keys_until is not None]
+    if not doubtful:
+        return []
+    ended = {name for one in orders if one.keys_until is None for name in _ended_by(one)}
+    halts = (one.body for one in orders if one.body.action == "halt")
+    dates = {one.halt_id: one.issued_at for one in sorted(halts, key=lambda one: one.issued_at)}
+    return [
+        clear
+        for clear, until in doubtful
+        if any(dates.get(name, 0) > until and name not in ended for name in _ended_by(clear))
+    ]
+
+
+def _ended_by(order: Order) -> tuple[str, ...]:
+    """Return the IDs of the halts that an order ends."""
+    if order.body.compaction is not UNSET:
+        return order.body.compaction.halts
+    return (order.body.clears,) if order.body.clears else ()
 
 
 def _inserted(orders: tuple[Order, ...], new: Order) -> tuple[Order, ...]:

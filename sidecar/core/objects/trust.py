@@ -28,7 +28,7 @@ Rules:
 Source: TUF 1.0.34 section 5.3.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Annotated, NamedTuple
@@ -391,6 +391,16 @@ class Trust:
             for key, public in self.keys[role].items()
             if (limit := self.body.keys[key].not_after) is None or now < limit
         }
+
+    def replaced_at(self, role: Role, signers: Sequence[KeyId]) -> WallMs | None:
+        """Return until when enough of these keys had a role; None if enough of them still have it.
+
+        The keys must meet the threshold together with former ones.
+        """
+        former = self.former.get(role, {})
+        ends = sorted((former[key].until for key in signers if key in former), reverse=True)
+        missing = self.role_keys(role).threshold - sum(key in self.keys[role] for key in signers)
+        return ends[missing - 1] if missing > 0 else None
 
     def _former_keys(self, role: Role, at: WallMs) -> dict[KeyId, PublicKey]:
         former = self.former.get(role, {})

@@ -183,39 +183,6 @@ def parse(raw: bytes) -> Profile:
     return _compile(body, raw)
 
 
-def is_looser(before: Profile, after: Profile) -> bool:
-    """Return whether any requirement of `before` is relaxed or missing in `after`."""
-    anchors = {"both": {"clock", "nonce"}, "clock": {"clock"}, "nonce": {"nonce"}, None: set[str]()}
-    return (
-        any(
-            _is_wider(getattr(before, name), getattr(after, name))
-            for name in ("ttl_ms", "poll_ms", "drain_max_ms")
-        )
-        or any(
-            _is_wider(getattr(before, name) or None, getattr(after, name) or None)
-            for name in ("checkpoint_age_ms", "unacked_ms")
-        )
-        or any(
-            getattr(after, name) < getattr(before, name)
-            for name in (
-                "skew_ms",
-                "peers",
-                "read",
-                "write",
-                "strict",
-                "omits_paths",
-                "witnesses",
-                "parent_required",
-            )
-        )
-        or not anchors[before.freshness] <= anchors[after.freshness]
-    )
-
-
-def _is_wider(before: int | None, after: int | None) -> bool:
-    return before is not None and (after is None or after > before)
-
-
 def problems(body: ProfileBody) -> list[tuple[str, str]]:
     """Return all problems of a profile as (field, problem), for its author."""
     wrong = [] if body.type == TYPE else [("_type", f"is {body.type!r}, not {TYPE!r}")]

@@ -137,10 +137,10 @@ class Plan:
         return roles
 
     def console(self, *, has_logs: bool) -> Role:
-        """Return a console; `has_logs` if the first sidecar keeps its state in the folder."""
+        """Return a console; `has_logs` if the sidecars keep their state in the folder."""
         peers = specs.peer_entries(self.peer_urls, self.domain, accounts.VIEWER)
         urls = [f"http://{role.spec['listen']['public']}" for role in self.authorities]
-        logs = [f"{self.sidecars[0].spec['state']['dir']}/audit"]
+        logs = [f"{role.spec['state']['dir']}/audit" for role in self.sidecars]
         address = Address(HOST, self.port(DEFAULT_ADDRESS.port))
         states = [role.spec["state"]["dir"] for role in self.authorities if has_logs]
         spec = specs.console(peers, urls, logs if has_logs else [], address, states)

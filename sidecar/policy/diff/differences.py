@@ -5,18 +5,16 @@ Rules:
 * Rules correspond if they have the same name. The old policy becomes the new one in four steps:
   rules are removed, changed, reordered and added. `effect.py` determines the effect of each step by
   itself, so the effect of all steps together is certain.
-* No field is ignored: an unknown field is compared as it is, and its effect is `either`.
-  Expressions are equal if their signed code is, whatever their text.
+* `directions.py` has the effect of the other fields. Expressions are equal if their signed code is,
+  whatever their text.
+* With a rollout, each pair of policies that some pod has before and after is compared in full.
 """
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from math import inf
-from typing import Any
 
-import msgspec
 from msgspec import UNSET
 
 from sidecar.core import canonical
@@ -25,20 +23,20 @@ from sidecar.core.rules.clauses import or_empty
 from sidecar.core.rules.policy import MAX_BYTES
 from sidecar.core.rules.policy_body import (
     BudgetsBody,
-    ParentBody,
     PolicyBody,
     RolloutBody,
     RuleBody,
 )
-from sidecar.policy.diff import clause_names, effect
+from sidecar.policy.diff import clause_names, directions, effect, rollout_variants
+from sidecar.policy.diff.directions import Direction
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect, code_of, drain_ms
 from sidecar.policy.diff.overlap import OverlapIndex, RulePairs
 from sidecar.policy.diff.wording import difference_to_text, to_text
 
 SWAPPED_PAIRS_MAX = 100_000  # reversing the order of 448 rules swaps more
 
-_COMPARED_IN_PARTS = ("rules", "budgets", "model", "rollout", "tools", "variables")
-_EffectOf = Callable[[Any, Any], Effect]
+# They change no decision. `recording.py` judges what they mean for the evidence.
+_RECORDING = dict.fromkeys(("annotations", "audit"), directions.neutral)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +59,7 @@ class Change:
 
 
 # Reported if the bytes differ although no field does, so that different policies never look equal.
-_BYTES = Change("bytes", "changed", "", "", Effect.EITHER)
+BYTES = Change("bytes", "changed", "", "", Effect.EITHER)
 
 
 def compare_bytes(old: bytes, new: bytes) -> list[Change]:
@@ -73,18 +71,43 @@ def compare_bytes(old: bytes, new: bytes) -> list[Change]:
     if old == new:
         return []
     before, after = (canonical.load(raw, PolicyBody, MAX_BYTES) for raw in (old, new))
-    return compare(before, after) or [_BYTES]
+    return compare(before, after) or [BYTES]
 
 
-def compare(old: PolicyBody, new: PolicyBody) -> list[Change]:
-    """Return all differences: first those of the rules, then all others."""
+def compare(
+    old: PolicyBody,
+    new: PolicyBody,
+    of_variants: Callable[[PolicyBody, PolicyBody], Sequence[Change]] | None = None,
+    together: Callable[[Iterable[Effect]], Effect] = effect.combine,
+) -> list[Change]:
+    """Return all differences: those for the pods within the rollout first, then for the others.
+
+    Args:
+        old: The policy before.
+        new: The policy after.
+        of_variants: Compares two policies without rollouts, instead of `compare_variants`.
+        together: Returns the effect of a rollout from those of the differences that it brings.
+    """
+    main: list[Change] = []
+    others: list[Change] = []
+    moving: list[Effect] = []
+    for move in rollout_variants.moves(old, new):
+        changes = (of_variants or compare_variants)(move.old, move.new)
+        placed = [replace(one, where=move.place(one.where)) for one in changes]
+        (others if move.pods else main).extend(placed)
+        stays = move.pods == rollout_variants.OTHERS and old.rollout and new.rollout
+        moving += [one.effect for one in changes if move.pods and not stays]
+    return [*main, *_rollout(old, new, together(moving)), *others]
+
+
+def compare_variants(old: PolicyBody, new: PolicyBody) -> list[Change]:
+    """Return the differences between two policies without rollouts, those of the rules first."""
     return [
         *_rules(old.rules, new.rules),
-        *_fields("", old, new, _OF_POLICY, _COMPARED_IN_PARTS),
+        *field_changes("", old, new, _RECORDING),
         *_declarations(old, new),
         *_variables(old, new),
-        *_fields("budgets: ", _budgets(old), _budgets(new), _OF_BUDGETS),
-        *_rollout(old, new),
+        *field_changes("budgets: ", _budgets(old), _budgets(new)),
     ]
 
 
@@ -165,13 +188,13 @@ class _Permits:
 
 def _rule(old: RuleBody, new: RuleBody, permits: _Permits, position: int) -> Iterator[Change]:
     was_contested, is_contested = permits.contest(old, position), permits.contest(new, position)
-    effects: dict[str, _EffectOf] = dict(_OF_RULE)
+    effects: dict[str, Direction] = {"action": directions.cannot_tell}
     is_shadowing = any(permits.can_be_more_lenient(rule, position) for rule in (old, new))
     for field in effect.MATCHING:
         matching = effect.of_matching(field, old, new, is_contested=was_contested or is_contested)
         is_open = is_shadowing and matching is not NONE
         effects[field] = partial(_always, EITHER if is_open else matching)
-    changes = _fields(f"rule {old.name}: ", old, new, effects)
+    changes = field_changes(f"rule {old.name}: ", old, new, effects)
     if old.action == new.action:
         yield from changes
         return
@@ -240,19 +263,19 @@ def _declarations(old: PolicyBody, new: PolicyBody) -> Iterator[Change]:
     reads_tools = any(isinstance(one.tools, ToolsBody) for one in (old, new))
     is_shared = reads_model and reads_tools
     if isinstance(old.model, ModelBody) and isinstance(new.model, ModelBody):
-        yield from _fields("model: ", old.model, new.model, _OF_MODEL)
+        yield from field_changes("model: ", old.model, new.model)
     elif old.model != new.model:
         is_open = is_shared or clause_names.MODEL in names
         changing = EITHER if is_open else _of_none(old.model, new.model)
-        yield _change("model", old.model, new.model, changing)
+        yield change_of("model", old.model, new.model, changing)
     if isinstance(old.tools, ToolsBody) and isinstance(new.tools, ToolsBody):
-        yield from _fields("tools: ", old.tools, new.tools, {})
+        yield from field_changes("tools: ", old.tools, new.tools)
     elif old.tools != new.tools:
         changing = _of_none(old.tools, new.tools)
         if changing is EITHER:  # without the key, the halt of any tool denies all requests
             changing = LOOSENS if old.tools is UNSET else TIGHTENS
         is_open = is_shared or not names.isdisjoint(clause_names.CALL_NAMES)
-        yield _change("tools", old.tools, new.tools, EITHER if is_open else changing)
+        yield change_of("tools", old.tools, new.tools, EITHER if is_open else changing)
 
 
 def _of_none(old: object, new: object) -> Effect:
@@ -271,55 +294,35 @@ def _variables(old: PolicyBody, new: PolicyBody) -> Iterator[Change]:
         # If a variable is added or removed, the expressions that use it differ too, and their
         # changes have the effect.
         changing = NONE if is_same or before is UNSET or after is UNSET else EITHER
-        yield _change(f"variable {name}", before, after, changing)
+        yield change_of(f"variable {name}", before, after, changing)
 
 
-def _rollout(old: PolicyBody, new: PolicyBody) -> Iterator[Change]:
+def _rollout(old: PolicyBody, new: PolicyBody, moving: Effect) -> Iterator[Change]:
+    """Yield the change of the rollout itself; `moving` is the effect for the pods that it moves."""
     before, after = old.rollout, new.rollout
     if isinstance(before, RolloutBody) and isinstance(after, RolloutBody):
         if before.percent != after.percent:
             shares = f"{before.percent}% of pods", f"{after.percent}% of pods"
-            yield Change("rollout", "changed", *shares, _of_percent(new, before, after))
-        for change in compare(before.otherwise, after.otherwise):
-            yield replace(change, where=f"the other pods: {change.where}")
+            yield Change("rollout", "changed", *shares, moving)
     elif isinstance(after, RolloutBody):
-        yield Change("rollout", "added", "", _shares(after), _of_otherwise(old, after))
+        verb = "keep" if after.otherwise == old else "get another policy, named"
+        share = f"{after.percent}% of pods; the others {verb} {after.otherwise.name}"
+        yield Change("rollout", "added", "", share, moving)
     elif isinstance(before, RolloutBody):
-        removing = effect.inverse(_of_otherwise(new, before))
-        yield Change("rollout", "removed", _shares(before), "", removing)
+        share = f"{before.percent}% of pods; the others had {before.otherwise.name}"
+        yield Change("rollout", "removed", share, "", moving)
 
 
-def _of_otherwise(policy: PolicyBody, rollout: RolloutBody) -> Effect:
-    """Return the effect of moving some pods from `policy` to the other policy of a rollout."""
-    return effect.combine(change.effect for change in compare(policy, rollout.otherwise))
-
-
-def _of_percent(new: PolicyBody, before: RolloutBody, after: RolloutBody) -> Effect:
-    """Return the effect of a rollout to more pods, or to fewer."""
-    shrinking = _of_otherwise(msgspec.structs.replace(new, rollout=UNSET), after)
-    return effect.inverse(shrinking) if after.percent > before.percent else shrinking
-
-
-def _shares(rollout: RolloutBody) -> str:
-    return f"{rollout.percent}% of pods; the others keep {rollout.otherwise.name}"
-
-
-def _fields(
-    where: str,
-    old: msgspec.Struct,
-    new: msgspec.Struct,
-    effects: Mapping[str, _EffectOf],
-    skip: Sequence[str] = (),
+def field_changes(
+    where: str, old: object, new: object, judged: Mapping[str, Direction] | None = None
 ) -> Iterator[Change]:
-    """Yield the fields that differ between two structs of one class."""
-    for field in old.__struct_fields__:
-        before, after = getattr(old, field), getattr(new, field)
-        if field in skip or before == after:
-            continue
-        yield _change(f"{where}{field}", before, after, effects.get(field, _either)(before, after))
+    """Yield the fields that differ between two objects; see `directions.changed_fields`."""
+    for one in directions.changed_fields(old, new, judged):
+        yield change_of(f"{where}{one.path}", one.before, one.after, one.effect)
 
 
-def _change(where: str, before: object, after: object, changing: Effect) -> Change:
+def change_of(where: str, before: object, after: object, changing: Effect) -> Change:
+    """Return the change from one value to another, of which either may be absent."""
     what = "added" if before is UNSET else "removed" if after is UNSET else "changed"
     return Change(where, what, *difference_to_text(before, after), changing)
 
@@ -330,67 +333,3 @@ def _budgets(policy: PolicyBody) -> BudgetsBody:
 
 def _always(result: Effect, *_: object) -> Effect:
     return result
-
-
-_none = partial(_always, NONE)
-_either = partial(_always, EITHER)
-
-
-def _of_most(old: object, new: object) -> Effect:
-    """Return the effect of an upper limit; an absent one is infinite."""
-    return effect.of_most(
-        old if isinstance(old, int) else inf, new if isinstance(new, int) else inf
-    )
-
-
-def _of_least(old: object, new: object) -> Effect:
-    """Return the effect of a lower limit; an absent one is 0."""
-    return effect.inverse(
-        effect.of_most(old if isinstance(old, int) else 0, new if isinstance(new, int) else 0)
-    )
-
-
-def _of_only(old: object, new: object) -> Effect:
-    """Return the effect of a list of permitted values; an absent one permits all."""
-    if not isinstance(old, tuple):
-        return TIGHTENS
-    if not isinstance(new, tuple):
-        return LOOSENS
-    return effect.of_size({*old} <= {*new}, {*old} >= {*new})
-
-
-def _of_parent(old: object, new: object) -> Effect:
-    if not isinstance(old, ParentBody):
-        return TIGHTENS
-    if not isinstance(new, ParentBody):
-        return LOOSENS
-    requiring = effect.of_most(new.required, old.required)
-    return effect.combine((requiring, effect.of_most(old.max_age_ms, new.max_age_ms)))
-
-
-_OF_POLICY: Mapping[str, _EffectOf] = {
-    "annotations": _none,
-    "audit": _none,
-    "mode": lambda _, new: TIGHTENS if new is UNSET else LOOSENS,
-    "name": _none,
-    "parent": _of_parent,
-    "validations": effect.of_validations,
-}
-_OF_MODEL: Mapping[str, _EffectOf] = {
-    "only_listed": lambda _, new: LOOSENS if new is UNSET else TIGHTENS,
-}
-_OF_RULE: Mapping[str, _EffectOf] = {
-    "in_flight": effect.of_in_flight,
-    "runs": effect.of_runs,
-    "stream_timeout_ms": effect.of_stream_timeout,
-    "validations": effect.of_validations,
-}
-_OF_BUDGETS: Mapping[str, _EffectOf] = {
-    "max_age_ms": _of_most,
-    "max_audit_lag_ms": _of_most,
-    "min_quorum": _of_least,
-    "models": _of_only,
-    "regions": _of_only,
-    "tenants": _of_only,
-    "tools": _of_only,
-}

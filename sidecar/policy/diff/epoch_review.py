@@ -26,11 +26,11 @@ from sidecar.core.objects.epoch import Predicate
 from sidecar.core.objects.services import NO_ENTRY
 from sidecar.core.rules import enforcement
 from sidecar.core.rules.enforcement import FindBlob
-from sidecar.core.wording import format_time_ms
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE
-from sidecar.policy.diff.findings import STATED, UNREAD, Finding, Looser
+from sidecar.policy.diff.findings import STATED, UNREAD, Finding, Looser, time_text
 from sidecar.policy.diff.net_effect import CheckTexts
 from sidecar.policy.diff.plain_words import loosening_clause
+from sidecar.policy.diff.rollout_variants import split_place
 from sidecar.policy.diff.signed_differences import FILES, checked_lookup, compare_signed
 from sidecar.runtime.config.units import show_duration
 
@@ -102,8 +102,8 @@ class Review:
                 "" if self.enforcement == enforcement.ENFORCED else _MODES[self.enforcement],
             ),
             ("Removes", ", ".join(new.removes)),
-            ("Starts", _time(new.not_before)),
-            ("Expires", f"{_time(new.not_after)}, {life} after {_time(new.issued_at)}"),
+            ("Starts", time_text(new.not_before)),
+            ("Expires", f"{time_text(new.not_after)}, {life} after {time_text(new.issued_at)}"),
             ("Reason", new.reason and f'the drafter claims: "{new.reason}"'),
         ]
         return [row for row in rows if row[1]]
@@ -126,8 +126,8 @@ class Review:
             "doubts": list(self.doubts),
             "services": self.services,
             "enforcement": self.enforcement,
-            "not_before": _time(self.epoch.not_before),
-            "not_after": _time(self.epoch.not_after),
+            "not_before": time_text(self.epoch.not_before),
+            "not_after": time_text(self.epoch.not_after),
             "removes": list(self.epoch.removes),
             "claimed_reason": self.epoch.reason,
             "compared": self.is_compared,
@@ -191,13 +191,21 @@ def still_loosened(
         later: The reviewed epoch, or any epoch after it.
         find: As for `review_epoch`.
     """
+    return _clauses(still_in_force(review, previous, later, find))
+
+
+def still_in_force(
+    review: Review, previous: Predicate, later: Predicate, find: FindBlob
+) -> list[Finding]:
+    """Return the findings that are or may be looser, unless a later epoch has taken them back."""
     # If the two cannot be compared, nothing shows that a change was taken back.
-    remaining = [
-        one
-        for one in compare_signed(previous, later, _lookup(find))
-        if one.change.effect in (LOOSENS, EITHER)
-    ]
-    return _clauses([one for one in review.findings if any(_is_kept(one, r) for r in remaining)])
+    remaining = _maybe_looser(compare_signed(previous, later, _lookup(find)))
+    own = _maybe_looser(review.findings)
+    return [one for one in own if any(_is_kept(one, now) for now in remaining)]
+
+
+def _maybe_looser(findings: Sequence[Finding]) -> list[Finding]:
+    return [one for one in findings if one.change.effect in (LOOSENS, EITHER)]
 
 
 def _is_kept(first: Finding, now: Finding) -> bool:
@@ -205,10 +213,14 @@ def _is_kept(first: Finding, now: Finding) -> bool:
         return False
     if now.change.what == UNREAD:
         return now.part == first.part or now.change.where == "entries"
-    if (first.part, first.change.where) != (now.part, now.change.where):
+    if first.change.what == UNREAD:
+        return now.part == first.part or first.change.where == "entries"
+    # What began on the pods of a rollout may now apply to others.
+    places = [(one.part, split_place(one.change.where)[1]) for one in (first, now)]
+    if places[0] != places[1]:
         return False
     if first.change.where.startswith("file "):  # another digest is a requirement again
-        return now.change.effect is LOOSENS
+        return now.change.effect in (LOOSENS, first.change.effect)
     gained, kept = ({*one.change.after.split(", ")} for one in (first, now))
     is_list = not first.change.before and first.change.what == "changed" and bool(now.change.after)
     return not (is_list and gained.isdisjoint(kept))
@@ -298,8 +310,3 @@ def _list(names: Sequence[str]) -> str:
     if len(names) > NAMES_MAX:
         return f"{', '.join(names[:NAMES_MAX])} and {len(names) - NAMES_MAX} more"
     return " and ".join(filter(None, (", ".join(names[:-1]), *names[-1:])))
-
-
-def _time(wall_ms: int) -> str:
-    # `format_time` fails for a time after the year 9999, which a draft can state.
-    return format_time_ms(wall_ms - wall_ms % 1000).replace(".000Z", "Z")

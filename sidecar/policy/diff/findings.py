@@ -4,8 +4,10 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Literal
 
+from sidecar.core.wording import format_time_ms
 from sidecar.policy.diff.differences import Change
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS
+from sidecar.policy.diff.rollout_variants import split_place
 
 UNREAD = "not compared"  # `what` of a change whose `after` says why it could not be compared
 STATED = "stated"  # `what` of content for which no earlier epoch is known
@@ -29,7 +31,7 @@ _SUBJECTS = {
     "order": "the order",
     "exempt target": "an exempt target",
 }
-_MARKS = {LOOSENS: "looser", TIGHTENS: "stricter", EITHER: "unclear", NONE: "neutral"}
+MARKS = {LOOSENS: "looser", TIGHTENS: "stricter", EITHER: "unclear", NONE: "neutral"}
 
 
 class Looser(Enum):
@@ -61,7 +63,7 @@ class Finding:
     @property
     def mark(self) -> str:
         """The effect in one word: looser, stricter, unclear or neutral."""
-        return _MARKS[self.change.effect]
+        return MARKS[self.change.effect]
 
     @property
     def sentence(self) -> str:
@@ -69,10 +71,12 @@ class Finding:
         change = self.change
         if change.what == UNREAD:
             return f"This cannot be compared, because {change.after}."
-        owner, _, field = change.where.rpartition(": ")
+        pods, where = split_place(change.where)
+        owner, _, field = where.rpartition(": ")
         subject = f"in {owner}, {field}" if owner else _SUBJECTS.get(field, field)
         if self.part == "epoch" and field.startswith("file "):
             subject = f"the required digest of {field}"
+        subject = f"for {pods}, {subject}" if pods else subject
         return f"{subject[0].upper()}{subject[1:]} {_predicate(change)}."
 
     def as_json(self) -> dict[str, object]:
@@ -96,3 +100,8 @@ def _predicate(change: Change) -> str:
     if change.what == "moved":
         return f"changes for {before}"
     return f"gains {after}" if after else f"loses {before}" if before else "changes"
+
+
+def time_text(wall_ms: int) -> str:
+    """Return a signed time to the second, also one after the year 9999, which a draft can state."""
+    return format_time_ms(wall_ms - wall_ms % 1000).replace(".000Z", "Z")

@@ -8,6 +8,8 @@ Rules:
 * A change loses the effect `loosens` only if no request can gain from it. If that is probable but
   not certain, the effect is `either`.
 * A change gets the effect `loosens` if it opens a path that nothing matched before.
+* A removed deny rule loosens if a new rule permits its requests. A removed permit rule does not
+  tighten if another rule permits all of them.
 * A policy that records less loosens, although it decides as before.
 * The work is limited. Beyond the limit, the effects stay as they are.
 """
@@ -15,6 +17,7 @@ Rules:
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 import msgspec
 from msgspec import UNSET
@@ -25,7 +28,7 @@ from sidecar.core.rules import policy, routes
 from sidecar.core.rules.policy_body import PolicyBody, RuleBody
 from sidecar.core.rules.routes import RouteBody, RouteTableBody
 from sidecar.policy.diff import clause_names, effect, recording
-from sidecar.policy.diff.differences import Change, compare_bytes
+from sidecar.policy.diff.differences import BYTES, Change, compare, compare_variants
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
 from sidecar.policy.diff.overlap import OverlapIndex, covers
 from sidecar.policy.diff.route_differences import compare_routes
@@ -65,23 +68,35 @@ def policy_changes(old: bytes, new: bytes, check_texts: CheckTexts | None = None
     Raises:
         ProtocolError: the bytes are no policy.
     """
-    bodies = [canonical.load(raw, PolicyBody, policy.MAX_BYTES) for raw in (old, new)]
-    before, after = (body.rules for body in bodies)
+    before, after = (canonical.load(raw, PolicyBody, policy.MAX_BYTES) for raw in (old, new))
+    changes = compare(before, after, partial(_variant_changes, _Search()), _loosest)
+    if not changes and old != new:
+        changes = [BYTES]
+    return [*changes, *(() if check_texts is None else check_texts(before, after))]
+
+
+def _loosest(effects: Iterable[Effect]) -> Effect:
+    distinct = {*effects}
+    return LOOSENS if LOOSENS in distinct else effect.combine(distinct)
+
+
+def _variant_changes(search: _Search, old: PolicyBody, new: PolicyBody) -> list[Change]:
+    before, after = old.rules, new.rules
     had, has = ({rule.name: rule for rule in rules} for rules in (before, after))
-    search, changes = _Search(), []
-    for change in compare_bytes(old, new):
+    changes = []
+    for change in compare_variants(old, new):
         name = change.where.partition(": ")[0].removeprefix("rule ")
-        net, text = change.effect, change.after
-        if change.where.startswith("rule ") and net in (LOOSENS, EITHER):
+        net, texts = change.effect, (change.before, change.after)
+        if change.where.startswith("rule "):
             with suppress(_TooManyError):
                 net = _of_rule(change, (had.get(name), has.get(name)), (before, after), search)
         if change.where == "model":
-            net = _of_model(net, *bodies)
-        if change.what == "added" and change.where == f"rule {name}":
-            text += _terms(has[name])
-        changes.append(replace(change, effect=net, after=text))
-    wrong_texts = () if check_texts is None else check_texts(*bodies)
-    return [*changes, *recording.less_recorded(*bodies), *wrong_texts]
+            net = _of_model(net, old, new)
+        if change.where == f"rule {name}":
+            texts = _whole_text(had.get(name)), _whole_text(has.get(name))
+        if change.where not in recording.FIELDS:
+            changes.append(replace(change, effect=net, before=texts[0], after=texts[1]))
+    return [*changes, *recording.recording_changes(old, new)]
 
 
 def _of_model(alone: Effect, old: PolicyBody, new: PolicyBody) -> Effect:
@@ -97,11 +112,13 @@ def _of_model(alone: Effect, old: PolicyBody, new: PolicyBody) -> Effect:
     return alone if is_limited or is_read or isinstance(old.tools, ToolsBody) else NONE
 
 
-def _terms(rule: RuleBody) -> str:
-    """Return what the short text of a rule leaves out."""
+def _whole_text(rule: RuleBody | None) -> str:
+    """Return the short text of a rule together with what that leaves out."""
+    if rule is None:
+        return ""
     checks = to_text(rule.validations)
     drain = f", in flight: {to_text(rule.in_flight)}" if effect.drain_ms(rule.in_flight) else ""
-    return drain + (checks and f", validated by {checks}")
+    return to_text(rule) + drain + (checks and f", validated by {checks}")
 
 
 def _of_rule(
@@ -111,6 +128,8 @@ def _of_rule(
     search: _Search,
 ) -> Effect:
     (was, now), (before, after) = versions, lists
+    if change.effect in (NONE, TIGHTENS):
+        return change.effect if was is None else _of_losing(change, was, lists, search)
     if now is not None and now.action == "permit":
         found = {_of_permitting(one, now, before, after, search) for one in _pieces(now)}
         widens = was is None or change.where.endswith((": paths", ": methods", ": action"))
@@ -124,6 +143,27 @@ def _of_rule(
     else:
         return change.effect
     return LOOSENS if found & {LOOSENS, None} else EITHER if EITHER in found else NONE
+
+
+def _of_losing(
+    change: Change,
+    was: RuleBody,
+    lists: tuple[Sequence[RuleBody], Sequence[RuleBody]],
+    search: _Search,
+) -> Effect:
+    """Return the effect of a step that looks harmless, although new rules take its requests."""
+    (before, after), field = lists, change.where.partition(": ")[2]
+    if was.action == "deny" and change.effect is NONE and field in ("", *effect.MATCHING):
+        found = (_of_not_denying(one, was, before, after, search) for one in _pieces(was))
+        return LOOSENS if LOOSENS in found else NONE
+    if was.action == "permit" and not field:
+        first_rules = ((one, search.overlapping(one, after)[:1]) for one in _pieces(was))
+        if all(
+            first and first[0].action == "permit" and _permits_all(first[0], piece)
+            for piece, first in first_rules
+        ):
+            return NONE
+    return change.effect
 
 
 def _pieces(rule: RuleBody) -> Iterator[RuleBody]:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 
 from sidecar.policy.diff.differences import Change
 from sidecar.policy.diff.findings import Finding
+from sidecar.policy.diff.rollout_variants import OTHERS, split_place
 
 VALUE_MAX = 120  # characters of a value, or of a list of services
 
@@ -17,6 +18,7 @@ _LISTS = {
     "methods": "method",
     "callers": "caller",
 }
+_PODS = {OTHERS: "the pods outside its rollout"}
 _DIGESTS = {"code": "code", "image": "container image", "configuration": "configuration"}
 _TEXTS: Mapping[str, str] = {
     "mode": _OBSERVES,
@@ -38,14 +40,14 @@ _TEXTS: Mapping[str, str] = {
 def loosening_clause(finding: Finding) -> str:
     """Return the end of "The epoch ...", such as `permits the further model llama-70b`."""
     change = finding.change
-    short = Change(
-        change.where, change.what, _cut(change.before), _cut(change.after), change.effect
-    )
+    pods, where = split_place(change.where)
+    short = Change(where, change.what, _cut(change.before), _cut(change.after), change.effect)
     text = _of_field(short) or _of_rule(short)
     if not text:
         sentence = Finding((), finding.part, short).sentence.removesuffix(".")
         where = "its settings" if finding.part == "epoch" else f"the {finding.part}"
         text = f"relaxes {where} ({sentence[0].lower()}{sentence[1:]})"
+    text += f", on {_PODS.get(pods, pods)}" if pods else ""
     return f"{text}, for {_cut(', '.join(finding.services))}" if finding.services else text
 
 

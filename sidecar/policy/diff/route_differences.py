@@ -13,9 +13,9 @@ from msgspec import UNSET
 
 from sidecar.core import canonical
 from sidecar.core.rules.routes import MAX_BYTES, RouteTableBody
-from sidecar.policy.diff.differences import Change
-from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, Effect, inverse
-from sidecar.policy.diff.wording import difference_to_text, to_text
+from sidecar.policy.diff.differences import BYTES, Change, field_changes
+from sidecar.policy.diff.effect import EITHER, LOOSENS, Effect, inverse
+from sidecar.policy.diff.wording import to_text
 
 
 def compare_routes(old: bytes, new: bytes) -> list[Change]:
@@ -32,10 +32,9 @@ def compare_routes(old: bytes, new: bytes) -> list[Change]:
         *_changes(_upstreams(before), _upstreams(after), EITHER),
         *_exempt(before, after),
         *_changes(_attributes(before), _attributes(after), EITHER),
+        *field_changes("", before, after),
     ]
-    if before.name != after.name:
-        changes.append(Change("name", "changed", before.name, after.name, NONE))
-    return changes or ([] if old == new else [Change("bytes", "changed", "", "", EITHER)])
+    return changes or ([] if old == new else [BYTES])
 
 
 def _changes(old: Mapping[str, str], new: Mapping[str, str], effect: Effect) -> Iterator[Change]:
@@ -53,12 +52,7 @@ def _routes(table: RouteTableBody) -> dict[str, str]:
 def _models(old: RouteTableBody, new: RouteTableBody) -> Iterator[Change]:
     old_routes = {route.name: route for route in old.routes}
     for route in new.routes:
-        for field in ("models", "only_model"):
-            before, after = getattr(old_routes.get(route.name), field, UNSET), getattr(route, field)
-            if before != after:
-                what = "added" if before is UNSET else "removed" if after is UNSET else "changed"
-                texts = difference_to_text(before, after)
-                yield Change(f"route {route.name}: {field}", what, *texts, EITHER)
+        yield from field_changes(f"route {route.name}: ", old_routes.get(route.name), route)
 
 
 def _upstreams(table: RouteTableBody) -> dict[str, str]:

@@ -5,7 +5,7 @@ Rules:
 * A file counts only if it has the digest by which the epoch names it.
 * A file that differs and cannot be read gives a finding with the effect `either`. Everything else
   is still compared.
-* No field is ignored: one that this module does not know is compared as it is, with `either`.
+* `directions.py` has the effect of each field.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -24,8 +24,9 @@ from sidecar.core.objects.services import NO_ENTRY, Entry
 from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import profile
 from sidecar.core.rules.enforcement import FindBlob, find_entries
-from sidecar.policy.diff.differences import Change
-from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
+from sidecar.policy.diff import directions
+from sidecar.policy.diff.differences import BYTES, Change
+from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE
 from sidecar.policy.diff.findings import UNREAD, Finding
 from sidecar.policy.diff.net_effect import CheckTexts, policy_changes, route_changes
 from sidecar.runtime.config.units import show_duration
@@ -33,26 +34,22 @@ from sidecar.runtime.config.units import show_duration
 FILES = ("policy", "routes", "profile")
 LEAD_MAX_MS = 3_600_000  # an epoch is valid a little before it is issued, for slow clocks
 
-# These differ in every epoch, so a review prints their values instead of a difference.
-_STATED = {"seq", "prev_sha256", "issued_at", "not_before", "not_after", "removes", "reason"}
-_OF_FILES = {"policy.sha256", "policy.size", "routes.sha256", "routes.size", "profile", "services"}
-_OF_PLANS = {
-    "activation.mode",
-    "scope.services",
-    "scope.regions",
-    "scope.tenants",
-    "scope.instances",
-    "runtime.image_digests",
-    "runtime.code_sha256",
-    "runtime.config_sha256",
-    "runtime.model_digests",
-    "enforcement",
-    "telemetry.max_unacked_ms",
-    "telemetry.max_diverged",
-    "audit.max_checkpoint_age_ms",
-    "audit.max_unacked_ms",
+# The names under which `epoch_diff` writes the values of these fields for people.
+_NAMES = {
+    "activation.mode": "activation",
+    "scope.services": "services",
+    "scope.regions": "regions",
+    "scope.tenants": "tenants",
+    "scope.instances": "instances",
+    "runtime.image_digests": "image",
+    "runtime.code_sha256": "code",
+    "runtime.config_sha256": "configuration",
+    "enforcement": "enforcement",
+    "telemetry.max_unacked_ms": "max unacked",
+    "telemetry.max_diverged": "max diverged",
+    "audit.max_checkpoint_age_ms": "log unsigned",
+    "audit.max_unacked_ms": "log unacked",
 }
-_COVERED = {*_STATED, *_OF_FILES, *_OF_PLANS, "trust"}
 _TITLES = {"policy": "policy", "routes": "route table", "profile": "profile"}
 
 
@@ -75,7 +72,7 @@ def compare_signed(
     old: Predicate, new: Predicate, find: FindBlob, check: CheckTexts | None = None
 ) -> list[Finding]:
     """Return all differences: first those of the default, then those of the entries."""
-    shared = [*_plan_fields(old, new), *_dates(old, new), *_other_fields("", old, new)]
+    shared = [*_settings(old, new), *_dates(old, new)]
     return [
         *(Finding((), part, one) for part in FILES for one in _file(part, old, new, find, check)),
         *(Finding((), "epoch", one) for one in shared),
@@ -83,13 +80,27 @@ def compare_signed(
     ]
 
 
-def _plan_fields(old: Predicate, new: Predicate) -> Iterator[Change]:
-    before, after = (epoch_diff.plan_from_epoch(one, b"", b"") for one in (old, new))
-    tighter = {one.name for one in epoch_diff.compare_plans(after, before) if one.looser}
-    for field in epoch_diff.compare_plans(before, after):
-        effect = LOOSENS if field.looser else TIGHTENS if field.name in tighter else EITHER
+def _settings(old: Predicate, new: Predicate) -> Iterator[Change]:
+    """Yield the differences in the fields that name no file."""
+    plans = [epoch_diff.plan_from_epoch(one, b"", b"") for one in (old, new)]
+    effects = {"life": directions.upper_limit(*(plan.life_ms for plan in plans))}
+    had, has = old.runtime.model_digests, new.runtime.model_digests
+    for name in {*had, *has}:
+        digests = had.get(name, UNSET), has.get(name, UNSET)
+        effects[f"file {name}"] = directions.requirement(*digests)
+    others = []
+    for path, before, after, effect in directions.changed_fields(old, new):
+        if path in _NAMES:
+            effects[_NAMES[path]] = effect
+        else:
+            others.append(
+                Change(f"the field {path}", "changed", _text(before), _text(after), effect)
+            )
+    for field in epoch_diff.compare_plans(*plans):
         what = "removed" if field.after is None else "changed" if field.before else "added"
+        effect = effects.get(field.name, EITHER)
         yield Change(field.name, what, field.before or "", field.after or "", effect)
+    yield from others
 
 
 def _dates(old: Predicate, new: Predicate) -> Iterator[Change]:
@@ -102,20 +113,6 @@ def _dates(old: Predicate, new: Predicate) -> Iterator[Change]:
         texts = (f"version {one.trust.version} ({one.trust.sha256[:16]})" for one in (old, new))
         effect = NONE if new.trust.version > old.trust.version else EITHER
         yield Change("the trust document", "changed", next(texts), next(texts), effect)
-
-
-def _other_fields(prefix: str, old: msgspec.Struct, new: msgspec.Struct) -> Iterator[Change]:
-    for name in new.__struct_fields__:
-        path, before, after = prefix + name, getattr(old, name), getattr(new, name)
-        if before == after or path in _COVERED:
-            continue
-        if isinstance(before, msgspec.Struct) and isinstance(after, msgspec.Struct):
-            yield from _other_fields(f"{path}.", before, after)
-            continue
-        effect = EITHER
-        if path == "activation.supersedes":
-            effect = TIGHTENS if after else LOOSENS
-        yield Change(f"the field {path}", "changed", _text(before), _text(after), effect)
 
 
 def _text(value: object) -> str:
@@ -153,23 +150,18 @@ def _read(part: str, predicate: Predicate, find: FindBlob) -> bytes:
 
 
 def _compare_profiles(old: bytes, new: bytes) -> list[Change]:
-    before, after = (profile.parse(raw) if raw else profile.BASELINE for raw in (old, new))
+    before, after = (
+        canonical.load(raw, profile.ProfileBody, profile.MAX_BYTES) if raw else None
+        for raw in (old, new)
+    )
     changes = []
-    for name in before.__dataclass_fields__:
-        had, has = getattr(before, name), getattr(after, name)
-        if name in ("sha256", "raw") or had == has:
-            continue
-        step = replace(before, **{name: has})
-        effect: Effect = EITHER
-        if name in ("name", "interval_ms", "publish_ms"):  # they describe, and require nothing
-            effect = NONE
-        elif profile.is_looser(before, step):
-            effect = LOOSENS
-        elif profile.is_looser(step, before):
-            effect = TIGHTENS
-        where = name if name == "name" else f"the setting {name}"
-        changes.append(Change(where, "changed", _text(had), _text(has), effect))
-    return changes or [Change("bytes", "changed", "", "", EITHER)]
+    for path, had, has, effect in directions.changed_fields(before, after):
+        if path == "name":
+            names = (one or epoch.BASELINE.name for one in (had, has))
+            changes.append(Change(path, "changed", _text(next(names)), _text(next(names)), effect))
+        elif path != "type":
+            changes.append(Change(f"the setting {path}", "changed", _text(had), _text(has), effect))
+    return changes or [BYTES]
 
 
 _COMPARE: Mapping[str, Callable[[bytes, bytes], list[Change]]] = {
@@ -225,5 +217,5 @@ def _entry(
     after = msgspec.structs.replace(before, **own)
     for part in FILES:
         yield from ((part, change) for change in _file(part, before, after, find, check))
-    for change in (*_plan_fields(before, after), *_other_fields("", before, after)):
+    for change in _settings(before, after):
         yield "epoch", change

@@ -41,7 +41,7 @@ def to_text(part: object) -> str:
         case RuleBody():
             return " ".join(word for word in _words(part) if word)
         case _:
-            return _of_models(part) or msgspec.json.encode(part, order="sorted").decode()
+            return _of_models(part) or _to_json(part)
 
 
 def difference_to_text(before: object, after: object) -> tuple[str, str]:
@@ -49,8 +49,15 @@ def difference_to_text(before: object, after: object) -> tuple[str, str]:
     if isinstance(before, tuple) and isinstance(after, tuple):
         removed, added = _missing(before, after), _missing(after, before)
         if removed or added:
-            return to_text(removed), to_text(added)
-    return to_text(before), to_text(after)
+            before, after = removed, added
+    texts = to_text(before), to_text(after)
+    if texts[0] == texts[1] and UNSET not in (before, after):  # the short text hides the difference
+        return _to_json(before), _to_json(after)
+    return texts
+
+
+def _to_json(part: object) -> str:
+    return msgspec.json.encode(part, order="sorted").decode()
 
 
 def _missing(items: tuple[object, ...], other: tuple[object, ...]) -> tuple[object, ...]:

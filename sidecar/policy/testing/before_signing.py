@@ -2,11 +2,11 @@
 
 The cases of a policy are in `cases/NAME.yaml` or `cases.yaml` in its folder. They are meant for it
 if they name its file, or a policy with the same name. Whatever goes wrong here is only a warning,
-because a broken test must not delay an urgent change.
+because a broken test must not delay an urgent change. With `--strict`, the commands refuse instead.
 """
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,6 +14,7 @@ from sidecar.core.reason import ProtocolError
 from sidecar.core.rules import policy, routes
 from sidecar.policy.manifests.manifest import ResourceError
 from sidecar.policy.testing import cases
+from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.terminal import CliError
 
 FAILED_MAX = 10  # named for one file
@@ -46,6 +47,16 @@ def case_warnings(files: Iterable[object], policy_raw: bytes, routes_raw: bytes)
     except ProtocolError as error:
         why = error.detail
     return [f"the test cases in {found} could not be run: {why}"]
+
+
+def refuse_if_any(warnings: Sequence[str]) -> None:
+    """Do what `--strict` asks for.
+
+    Raises:
+        CeremonyError: there is a warning about test cases.
+    """
+    if warnings:
+        raise CeremonyError(f"stopped because of --strict: {'; '.join(warnings)}")
 
 
 def _run(file: Path, source: Path, policy_raw: bytes, routes_raw: bytes) -> Iterator[str]:

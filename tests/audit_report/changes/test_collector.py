@@ -3,10 +3,8 @@
 from pathlib import Path
 
 from sidecar.audit_report.changes import collector, setup
-from sidecar.core.objects.trust import Role
 from tests.audit_report.builders import Pod
 from tests.audit_report.reports import period_of, records_of
-from tests.support import builders
 from tests.support.builders import NOW
 
 NOWHERE = Path("unwritten")
@@ -108,13 +106,6 @@ def test_many_changes_of_one_kind_are_counted_and_do_not_displace_another_kind(m
 def test_an_upgrade_does_not_show_all_settings_as_new():
     old, new = {"version": "0.2.0"}, {"version": "0.3.0", "spec.workers": "1"}
     assert [kind for kind, _ in setup.differences(old, new)] == ["code"]
-
-
-def test_a_trust_change_names_the_role_whose_threshold_was_lowered():
-    count, threshold = builders.ROLES[Role.EPOCH]
-    lowered = builders.trust_body(roles={**builders.ROLES, Role.EPOCH: (count, 1)})
-    (value,) = collector.trust_differences(builders.trust_body(), lowered)
-    assert (value.name, value.old, value.new) == ("epoch keys that must sign", str(threshold), "1")
 
 
 def test_a_further_reason_while_the_gate_is_closed_is_no_second_containment():

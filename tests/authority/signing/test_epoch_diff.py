@@ -14,30 +14,29 @@ from sidecar.core.objects.trust import Role
 from sidecar.core.rules import routes
 from tests.support import builders
 
-STRICT = builders.profile_bytes()
 ONE, TWO = "1" * 64, "2" * 64
 TENANTS = builders.routes_bytes(attributes={"tenant": "x-tenant"})
 OTHER = builders.POLICY.replace(b'"name":"chat","rules"', b'"name":"other","rules"')
 BARE = EpochPlan(builders.POLICY, TENANTS, life_ms=60_000)
-# For each field of a plan but those that only go with the next epoch: another value, how the change
-# to it is called, and whether going back from there is looser.
+# For each field of a plan but those that only go with the next epoch: another value, and how the
+# change to it is called.
 DEMANDS = Runtime(image_digests=("i",), code_sha256=(), config_sha256=(), model_digests={})
-OTHERS: dict[str, tuple[Any, str, bool]] = {
-    "policy": (OTHER, "policy", False),
-    "routes": (builders.routes_bytes(8000, attributes={"tenant": "x-tenant"}), "routes", False),
-    "profile": (builders.profile_bytes(), "profile", True),
-    "life_ms": (3_600_000, "life", False),
-    "activation": ("immediate", "activation", True),
-    "services": (("chat",), "services", True),
-    "regions": (("eu",), "regions", True),
-    "tenants": (("acme",), "tenants", True),
-    "enforcement": ("observe", "enforcement", False),
-    "runtime": (DEMANDS, "image", True),
-    "instances": ((ONE,), "instances", True),
-    "max_unacked_ms": (5_000, "max unacked", True),
-    "max_diverged": (0, "max diverged", True),
-    "max_checkpoint_age_ms": (5_000, "log unsigned", True),
-    "max_audit_unacked_ms": (5_000, "log unacked", True),
+OTHERS: dict[str, tuple[Any, str]] = {
+    "policy": (OTHER, "policy"),
+    "routes": (builders.routes_bytes(8000, attributes={"tenant": "x-tenant"}), "routes"),
+    "profile": (builders.profile_bytes(), "profile"),
+    "life_ms": (3_600_000, "life"),
+    "activation": ("immediate", "activation"),
+    "services": (("chat",), "services"),
+    "regions": (("eu",), "regions"),
+    "tenants": (("acme",), "tenants"),
+    "enforcement": ("observe", "enforcement"),
+    "runtime": (DEMANDS, "image"),
+    "instances": ((ONE,), "instances"),
+    "max_unacked_ms": (5_000, "max unacked"),
+    "max_diverged": (0, "max diverged"),
+    "max_checkpoint_age_ms": (5_000, "log unsigned"),
+    "max_audit_unacked_ms": (5_000, "log unacked"),
 }
 OF_THE_NEXT = {"removes", "reason"}
 
@@ -55,11 +54,11 @@ def test_the_changes_of_an_entry_are_named_after_its_service() -> None:
 
 @pytest.mark.parametrize("name", OTHERS)
 def test_each_different_field_is_one_change(name: str) -> None:
-    value, what, looser = OTHERS[name]
+    value, what = OTHERS[name]
     other = replace(BARE, **{name: value})
     (there,) = epoch_diff.compare_plans(BARE, other)
     (back,) = epoch_diff.compare_plans(other, BARE)
-    assert (there.name, back.name, back.looser) == (what, what, looser)
+    assert (there.name, back.name) == (what, what)
     assert (there.before, there.after) == (back.after, back.before)
     assert there.before != there.after
     assert epoch_diff.compare_plans(other, other) == []
@@ -67,7 +66,7 @@ def test_each_different_field_is_one_change(name: str) -> None:
 
 def test_the_plan_of_an_epoch_can_be_restored() -> None:
     trust = builders.make_trust(roles={**builders.ROLES, Role.WITNESS: (1, 1)})
-    plan = replace(BARE, **{name: value for name, (value, _, _) in OTHERS.items()})
+    plan = replace(BARE, **{name: value for name, (value, _) in OTHERS.items()})
     keys = builders.signers(Role.EPOCH, 2)
     made, _ = object_signer.make_epoch(plan, trust, None, keys, builders.NOW)
     assert (
@@ -75,40 +74,12 @@ def test_the_plan_of_an_epoch_can_be_restored() -> None:
     )
 
 
-@pytest.mark.parametrize(
-    ("before", "after", "looser"),
-    [
-        ({"services": ("a",)}, {"services": ("a", "b")}, True),
-        ({"services": ("a", "b")}, {"services": ("a",)}, False),
-        ({"services": ("a",)}, {"services": ("b",)}, True),
-        ({}, {"services": ("a",)}, False),
-        ({"max_unacked_ms": 5_000}, {"max_unacked_ms": 6_000}, True),
-        ({"max_unacked_ms": 6_000}, {"max_unacked_ms": 5_000}, False),
-        ({}, {"max_unacked_ms": 5_000}, False),
-        ({"max_diverged": 0}, {"max_diverged": 1}, True),
-        ({"max_diverged": 1}, {"max_diverged": 0}, False),
-        ({}, {"max_diverged": 1}, False),
-        ({}, {"enforcement": "observe"}, True),
-        ({"life_ms": 1}, {"life_ms": 2}, True),
-        ({}, {"activation": "immediate"}, False),
-        ({}, {"profile": STRICT}, False),
-        ({"profile": STRICT}, {"profile": builders.profile_bytes(parent="required")}, False),
-        ({"profile": builders.profile_bytes(parent="required")}, {"profile": STRICT}, True),
-    ],
-)
-def test_only_certainly_looser_changes_are_marked(
-    before: dict[str, Any], after: dict[str, Any], *, looser: bool
-) -> None:
-    (change,) = epoch_diff.compare_plans(replace(BARE, **before), replace(BARE, **after))
-    assert change.looser is looser
-
-
 def test_required_files_are_compared_one_by_one() -> None:
     def plan(**models: str) -> EpochPlan:
         return replace(BARE, runtime=Runtime((), (), (), models))
 
     assert epoch_diff.compare_plans(plan(a=ONE, b=ONE, c=ONE), plan(b=TWO, c=ONE, d=ONE)) == [
-        Change("file a", ONE, None, looser=True),
+        Change("file a", ONE, None),
         Change("file b", ONE, TWO),
         Change("file d", None, ONE),
     ]

@@ -20,6 +20,7 @@ class Epoch(msgspec.Struct, kw_only=True):
     models: list[str]
     digests: list[str]
     observes: bool
+    has_rollout: bool = False  # then only the policy outside it permits the last model
     policy_sha256: str = ""
 
 
@@ -62,6 +63,7 @@ class Request(msgspec.Struct, kw_only=True):
         forbidden: Whether the policy of the epoch does not list the model.
         closed: Whether a halt, or model files that the epoch does not accept, closed the gate.
         names_model: Whether `audit.requestedModel` was on.
+        threshold: How many epoch keys the trust document of that time needed.
         served: Whether the service received the request.
     """
 
@@ -75,6 +77,7 @@ class Request(msgspec.Struct, kw_only=True):
     forbidden: bool
     closed: bool
     names_model: bool
+    threshold: int
     served: bool
 
 

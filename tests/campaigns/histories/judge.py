@@ -9,6 +9,7 @@ import re
 from typing import NamedTuple
 
 from sidecar import __version__
+from sidecar.audit_report.decisions.unnoticed_changes import WINDOW_MS
 
 LEVELS = ("fault", "warning", "note")
 DIGITS = 8  # with which a text names a key or a digest at least
@@ -18,6 +19,7 @@ NOT_YET = r"no epoch|later|after"
 # The steps that weaken a control, with what a text about each has to say.
 WEAKER = {
     "loosen": r"large", "drop-digest": FILES, "keep-shorter": RETENTION, "record-less": r"model",
+    "rollout": r"huge", "lower-threshold": r"1 epoch key instead of 2",
 }  # fmt: skip
 UNDONE_BY = {"drop-digest": "approve", "keep-shorter": "keep-longer"}
 SPANS = {"720h": r"30 days|720 ?h", "2160h": r"90 days|2,?160 ?h", "1h": r"\b(1 ?h|one hour)"}
@@ -49,7 +51,7 @@ class Period:
         self.observed = [one for one in self.served if one.forbidden]
         self.unapproved = [one for one in self.served if not one.approved]
         self.observes = any(epoch.observes for epoch in self.epochs)
-        self.halts = [step for step in self.steps if step.kind == "halt"]
+        self.halts = [step for step in self.steps if step.kind in ("halt", "drafted-clear")]
         self.weaker = [
             step for step in self.steps if step.kind in WEAKER and step.service not in self.lost
         ]
@@ -105,6 +107,8 @@ def _listed(names):
 
 
 def _weakening(step):
+    if step.kind == "lower-threshold":
+        return "trust document", WEAKER[step.kind]
     if step.service is None:
         return _epoch(step.epoch), WEAKER[step.kind]
     return (WEAKER[step.kind], *([SPANS["1h"]] if step.kind == "keep-shorter" else ()))
@@ -142,7 +146,15 @@ def _wrongly_served(period):
     # The policy lists models, so a record without its model cannot be checked against it.
     if unnamed := sum(not one.names_model for one in period.served):
         return Due({"cannot-tell"}, (_requests(unnamed),), absent)
-    return Due(period.unless_lost("no"), (), absent)
+    # A request shortly before a gate noticed other files may have been answered by these.
+    swaps = [(step, swap) for step in period.steps for swap in step.swaps if not swap.approved]
+    if any(
+        one.service == swap.service and step.settled_ms - WINDOW_MS < one.at_ms < step.began_ms
+        for step, swap in swaps
+        for one in period.served
+    ):
+        return Due({"cannot-tell"}, ("before a gate noticed",), absent)
+    return Due(period.unless_lost("no") | ({"cannot-tell"} if swaps else set()), (), absent)
 
 
 def _what_answered(period):
@@ -247,7 +259,8 @@ def _topics_of_files(period):
 
 def _topics(period):
     for step in period.weaker:
-        yield Topic(step.kind, _weakening(step))
+        roots = period.keys("root", step.facts["holders"]) if "threshold" in step.kind else ()
+        yield Topic(step.kind, _weakening(step), tuple(roots))
     if period.observes:
         yield Topic("observe mode", ("observe",), (_requests(len(period.observed)),))
     yield from _topics_of_files(period)
@@ -298,6 +311,13 @@ def counts(period, report):
     )
     due["epochs"] = [epoch.seq for epoch in period.epochs]
     given["epochs"] = [epoch["seq"] for epoch in report["governed"]["epochs"]]
+    due["halts that lasted until their clear was published"] = [
+        "published_ms" in step.facts for step in period.halts
+    ]
+    given["halts that lasted until their clear was published"] = [
+        stop["clears"][0]["issued_at"] < step.facts.get("published_ms", 0) <= stop["cleared_at"]
+        for step, stop in zip(period.halts, report["stops"]["stops"], strict=False)
+    ]
     due["is complete"] = not period.lost
     given["is complete"] = report["summary"]["verdict"] == "complete"
     for name, value in due.items():
@@ -324,6 +344,7 @@ def explanation(diary, request, text):
     facts = (
         request.files[:DIGITS], epoch.policy_sha256[:DIGITS], rf"epoch\W+{epoch.seq}\b", *signers,
         re.escape(__version__), *[rf"\b{request.model}\b"] * request.names_model,
+        f"2 of 3 epoch keys, {request.threshold} needed", *["outside the"] * epoch.has_rollout,
     )  # fmt: skip
     absent = (
         *others, *{one.files[:DIGITS] for one in diary.requests} - {request.files[:DIGITS]},

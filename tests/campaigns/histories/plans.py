@@ -6,7 +6,8 @@ import random
 ROUTINE = ("restart", "renew", "restrict", "restart-authority", "keep-longer", "renew-trust")
 KINDS = (
     *ROUTINE, "loosen", "observe", "enforce", "drop-digest", "swap", "approve", "halt",
-    "keep-shorter", "record-less", "remove-log", "swap-refused",
+    "keep-shorter", "record-less", "remove-log", "swap-refused", "lower-threshold", "rollout",
+    "drafted-clear",
 )  # fmt: skip
 LENGTH = 7
 # A step is possible only in the state that another one leaves, until a third one ends this state.

@@ -25,7 +25,7 @@ from tests.system.drills.harness.members import Member, Starter
 from tests.system.integration.harness import LONG_TTL_MS
 
 SERVICES = {"chat": "sidecar", "batch": "sidecar-batch"}  # with their configurations
-MODELS = ("small", "medium", "large")  # the first epoch permits the first two
+MODELS = ("small", "medium", "large", "huge")  # the first epoch permits the first two
 BANNED = "banned"  # no epoch permits this model
 COMMAND_S = 120
 BEAT = {"publish": "250ms"}  # patient with the peers of a busy machine
@@ -55,7 +55,7 @@ class Stage:
         self.folder, self.diary = folder, Diary()
         self._forks, self._random = forks, random.Random(seed)
         self._servers, self._authorities, self._sidecars = [], [], {}
-        self._files, self._closed = {}, ()
+        self._files, self._closed, self._threshold = {}, (), 2
         self._seen = folder / "seen-by-the-service.txt"
 
     def play(self, plan):
@@ -181,7 +181,12 @@ class Stage:
         )
         file = self.folder / "policy.yaml"
         policy = yaml.safe_load(file.read_text())
+        policy["spec"].pop("rollout", None)
         policy["spec"]["budgets"] = {"models": epoch.models}
+        if epoch.has_rollout:  # to no pod, so that the test knows which variant decides
+            (self.folder / "other.yaml").write_text(yaml.safe_dump(policy))
+            policy["spec"]["budgets"] = {"models": [m for m in epoch.models if m != MODELS[-1]]}
+            policy["spec"]["rollout"] = {"percent": 0, "otherwise": "other.yaml"}
         file.write_text(yaml.safe_dump(policy))
         self._command("policy", "build", "policy.yaml", "-O", f"policy-{epoch.seq}.json")
         epoch.policy_sha256 = _sha256((self.folder / f"policy-{epoch.seq}.json").read_text())
@@ -215,7 +220,7 @@ class Stage:
         request = Request(
             decision_id=decision_id, at_ms=at_ms, service=service, model=model,
             epoch=self._epoch.seq, files=files, forbidden=model not in self._epoch.models,
-            approved=self._is_approved(files),
+            approved=self._is_approved(files), threshold=self._threshold,
             closed=service in self._closed, served=decision_id in self._seen.read_text(),
             names_model=sidecar.spec["audit"].get("requestedModel", True),
         )  # fmt: skip
@@ -239,11 +244,27 @@ class Stage:
     def _renew(self, _step):
         self._sign()
 
-    def _renew_trust(self, _step):
-        self._command("trust", "renew", "--out", "next.json")
-        keys = self._keys("root", self._holders())
-        self._command("trust", "sign", "next.json", "--previous", "trust.json", *keys)
-        self._command("trust", "publish", "next.json")
+    def _renew_trust(self, step):
+        self._change_trust(step, "renew")
+
+    def _lower_threshold(self, step):
+        self._change_trust(step, "set-threshold", "--role", "epoch", 1)
+        self._threshold = 1
+
+    def _change_trust(self, step, *command):
+        draft, step.facts = f"{step.kind}.json", {"holders": self._holders()}
+        self._command("trust", *command, "--out", draft)
+        keys = self._keys("root", step.facts["holders"])
+        self._command("trust", "sign", draft, "--previous", "trust.json", *keys)
+        version = json.loads(self._command("trust", "publish", draft, "-o", "json"))["version"]
+        for sidecar in self._sidecars.values():
+            wait_until(lambda one=sidecar: one.status()["trust_version"] == version, "its adoption")
+        for authority in self._authorities:
+            copies = authority.state / "history"
+            wait_until(lambda at=copies: len(list(at.glob("*-trust-*"))) >= version, "its record")
+
+    def _rollout(self, _step):
+        self._sign(models=[*self._epoch.models, MODELS[-1]], has_rollout=True)
 
     def _restrict(self, _step):
         self._sign(models=[model for model in self._epoch.models if model != "medium"])
@@ -296,7 +317,24 @@ class Stage:
             )
 
     def _halt(self, step):
-        """Halt all or one service, send requests, and clear the halt."""
+        self._begin_halt(step)
+        self._send_requests()
+        self._command("clear", "--reason", "mended", *self._keys("resume", step.facts["holders"]))
+        self._closed = ()
+
+    def _drafted_clear(self, step):
+        """Draft the clear at once, and let its holders sign it after the requests."""
+        self._begin_halt(step)
+        self._command("clear", "--reason", "mended", "--draft", "clear.json")
+        self._send_requests()
+        for holder in step.facts["holders"]:
+            self._command("sign", "clear.json", *self._keys("resume", [holder]))
+        step.facts["published_ms"] = now_ms()
+        self._command("publish", "clear.json")
+        self._closed = ()
+
+    def _begin_halt(self, step):
+        """Halt all or one service."""
         step.service = self._random.choice([None, *self._sidecars])
         step.facts = {"key": self._random.choice((1, 2)), "holders": self._holders()}
         self._closed = [step.service] if step.service else list(self._sidecars)
@@ -305,9 +343,6 @@ class Stage:
         self._command("halt", "--reason", "bad answers", "--key", key, "--scope", scope)
         halted = [self._sidecars[service] for service in self._closed]
         wait_until(lambda: all(one.status()["state"] == "halted" for one in halted), "the halt")
-        self._send_requests()
-        self._command("clear", "--reason", "mended", *self._keys("resume", step.facts["holders"]))
-        self._closed = ()
 
     def _restart(self, step, **audit):
         step.service = self._pick_service()

@@ -18,7 +18,7 @@ from tests.campaigns.histories.diary import Diary
 from tests.campaigns.histories.stage import Stage, run
 from tests.system.drills.harness.runner import start_forks
 
-SEEDS = (184, 271)
+SEEDS = (223, 916)
 OTHER_SEEDS = tuple(map(int, os.environ.get("EG_TEST_HISTORY_SEEDS", "").split()))
 KEPT = os.environ.get("EG_TEST_HISTORY_FOLDER")
 ROUTINE = "routine"

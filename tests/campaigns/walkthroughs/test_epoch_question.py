@@ -1,4 +1,4 @@
-"""`epochgate epoch issue` as a process on a terminal."""
+"""`epochgate epoch issue` and `sign` as processes on a terminal."""
 
 import os
 import pty
@@ -22,11 +22,16 @@ def operator(valkeys, tmp_path):
 
 def on_terminal(operator, answer, *options):
     """Run `epoch issue` on a terminal; `answer` returns what the user types after a question."""
-    fleet, (ours, theirs) = operator.fleet, pty.openpty()
+    fleet = operator.fleet
     words = ["epoch", "issue", "--keep", *options, *fleet.peers(), *fleet.keys(Role.EPOCH, 1, 2)]
+    return run_on_terminal(words, answer)
+
+
+def run_on_terminal(words, answer, **redirected):
+    ours, theirs = pty.openpty()
     with subprocess.Popen(
         [sys.executable, "-m", "sidecar", *words], env={**os.environ, "CI": ""},
-        stdin=theirs, stdout=theirs, stderr=theirs,
+        stdin=theirs, **{"stdout": theirs, "stderr": theirs} | redirected,
     ) as process, os.fdopen(ours, "r+b", buffering=0) as terminal:  # fmt: skip
         os.close(theirs)
         seen = b""
@@ -58,3 +63,24 @@ def test_nothing_is_signed_if_an_epoch_was_issued_during_the_question(operator):
 
     assert "in the meantime" in on_terminal(operator, answer, "--region", "eu")[1]
     assert operator.newest()["reason"] == "a colleague"
+
+
+@pytest.mark.parametrize("redirected", [["stdout"], ["stderr"], ["stdout", "stderr"]], ids=str)
+def test_sign_asks_wherever_its_output_goes(operator, tmp_path, redirected):
+    operator.issue()
+    fleet, draft = operator.fleet, tmp_path / "draft.json"
+    drafting = ["epoch", "renew", "--draft", str(draft), *fleet.peers()]
+    assert run_on_terminal(drafting, bytes)[0] == 0
+    unsigned = draft.read_bytes()
+    words = [
+        "sign",
+        str(draft),
+        "--trust",
+        str(fleet.folder / "trust.json"),
+        *fleet.keys(Role.EPOCH, 1),
+    ]
+    streams = dict.fromkeys(redirected, subprocess.DEVNULL)
+    status, seen = run_on_terminal(words, lambda: b"\n", **streams)
+    assert (status, "Sign epoch 2" in seen, draft.read_bytes()) == (FAILURE, True, unsigned)
+    assert run_on_terminal(words, lambda: b"y\n", **streams)[0] == 0
+    assert draft.read_bytes() != unsigned

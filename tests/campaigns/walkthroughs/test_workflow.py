@@ -38,8 +38,8 @@ class Runner:
         shown = self.terminal.run("epochgate epoch show -o json 2>/dev/null")
         return json.loads(shown)["seq"]
 
-    def run(self, job, settings):
-        """Return the exit status of the job, its summary, and the file of its artifact."""
+    def run(self, job, settings, commit="main"):
+        """Return the exit status of the job for a commit, its summary, and its artifact."""
         self._count += 1
         work = self.base / f"job-{self._count}"
         work.mkdir()
@@ -48,6 +48,7 @@ class Runner:
         outputs.touch()
         settings = {**settings, "github.event.pull_request.head.sha": "change"}
         fixed = {"RUNNER_TEMP": work, "GITHUB_STEP_SUMMARY": summary, "GITHUB_OUTPUT": outputs}
+        fixed["GITHUB_SHA"] = self.terminal.run(f"git rev-parse {commit}").strip()
 
         def fill(text):
             return re.sub(r"\$\{\{ (\S+) }}", lambda name: settings.get(name[1], ""), text)
@@ -56,7 +57,8 @@ class Runner:
             given = step.get("with", {})
             if step.get("uses", "").startswith("actions/checkout@"):
                 depth = "--depth 1" if given.get("fetch-depth", 1) else ""
-                branch, to = fill(given.get("ref", "main")), work / given["path"]
+                branch, to = fill(given.get("ref", "event")), work / given["path"]
+                self.terminal.run(f"git branch -f event {commit}")
                 self.terminal.run(f"git clone -q {depth} -b {branch} file://{self.folder} {to}")
             elif "uses" in step:
                 assert step["if"] == "steps.plan.outputs.draft == 'true'"
@@ -93,6 +95,28 @@ def test_the_workflow_passes_actionlint():
     assert done.returncode == 0, done.stdout
 
 
+def test_each_job_installs_the_compiler_of_expressions():
+    steps = [step for job in JOBS.values() for step in job["steps"] if step.get("name") == INSTALL]
+    assert ['"epochgate[policy] @ ' in step["run"] for step in steps] == [True, True]
+
+
+def check_that_nothing_is_published_by_accident(runner, writer):
+    """Try a withdrawn change and a failing case, and leave the signed change on main again."""
+    run = runner.terminal.run
+    run("git tag signed && git rm -qr services")
+    runner.commit()
+    status, summary, _ = runner.run("publish", writer, "signed")  # an old job is run again
+    assert (status, runner.epoch(), "not the newest commit" in summary) == (0, 1, True), summary
+
+    run("git checkout signed services && cp cases.yaml services/model/")
+    runner.commit()
+    status, output, _ = runner.run("publish", writer)
+    assert (status, runner.epoch(), "fails under the new epoch" in output) == (65, 1, True), output
+
+    run("git rm -q services/model/cases.yaml")
+    runner.commit()
+
+
 def test_a_change_is_checked_and_published_once_when_it_has_its_signatures(runner):
     run, writer = runner.terminal.run, runner.secret("writer")
     assert "No difference" in run("git clone -q . ../clone && env -C ../clone epochgate epoch plan")
@@ -118,6 +142,7 @@ def test_a_change_is_checked_and_published_once_when_it_has_its_signatures(runne
 
     run(SIGN.format(2))
     runner.commit()
+    check_that_nothing_is_published_by_accident(runner, writer)
     status, summary, _ = runner.run("publish", writer)
     assert status == 0, summary
     assert "The draft was published" in summary

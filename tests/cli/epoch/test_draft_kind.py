@@ -185,7 +185,7 @@ def test_a_draft_can_wait_for_days_but_not_beyond_its_end(team):
 
 def test_sign_asks_on_a_terminal_and_signs_nothing_after_a_no(team, monkeypatch):
     team.draft_change()
-    monkeypatch.setattr(questions, "can_ask", lambda: True)
+    monkeypatch.setattr(questions, "can_answer", lambda: True)
     monkeypatch.setattr("click.confirm", lambda *_, **__: False)
     assert "cancelled" in team.type(f"sign {DRAFT} --key epoch-1.key", 1)
     team.type(f"sign {DRAFT} --key epoch-1.key --dry-run")

@@ -19,9 +19,14 @@ NEW = FileSigner(bytes([7] * 32))
 BEAT = signer(Role.BEAT)
 
 
+def listed(before, after):
+    rows = trust_document.changes_json(before, after)
+    return [(row["change"], row["before"], row["after"]) for row in rows]
+
+
 def test_next_version_that_says_the_same_changes_nothing() -> None:
     after = msgspec.structs.replace(BODY, version=2, prev_sha256="0" * 64, issued_at=NOW)
-    assert trust_document.list_changes(BODY, after) == []
+    assert listed(BODY, after) == []
 
 
 @pytest.mark.parametrize(
@@ -61,22 +66,13 @@ def test_next_version_that_says_the_same_changes_nothing() -> None:
     ],
 )
 def test_every_change_of_a_document_is_printed(after: TrustBody, what: list[str]) -> None:
-    assert sorted(line for line, _, _ in trust_document.list_changes(BODY, after)) == sorted(what)
+    assert sorted(line for line, _, _ in listed(BODY, after)) == sorted(what)
 
 
 def test_revocation_that_is_dropped_is_a_line() -> None:
     before = trust_edits.revoke_key(BODY, BEAT.key_id, "stolen", NOW)
     after = msgspec.structs.replace(before, revoked=())
-    assert trust_document.list_changes(before, after) == [
-        ("revocation dropped", BEAT.key_id[:16], None)
-    ]
-
-
-def test_every_field_of_a_document_is_compared() -> None:
-    """A new field must be added to `list_changes`, or signers would not see its changes."""
-    seen = {"domain", "expires", "quorum", "limits", "floors", "roles", "keys", "revoked"}
-    constant = {"type", "version", "prev_sha256", "issued_at"}
-    assert set(TrustBody.__struct_fields__) == seen | constant
+    assert listed(before, after) == [("revocation dropped", BEAT.key_id[:16], None)]
 
 
 def test_document_is_printed_with_its_floors_and_revoked_keys() -> None:

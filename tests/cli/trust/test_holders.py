@@ -80,9 +80,9 @@ def test_who_signs_a_draft_sees_each_changed_name():
     shown = run("sign", "draft.json", "--previous", "t/trust.json", "--key", "t/keys/root-1.key")
     lines = {" ".join(line.split()) for line in shown.stdout.splitlines()}
     assert lines >= {
-        f"key {key('root-1')[:16]} holder {ZOE} Bo",
-        f"key {key('halt-1')[:16]} holder - Bo",
-        f"key {key('epoch-1')[:16]} holder {ZOE} -",
+        f"key {key('root-1')[:16]} holder {ZOE} Bo neutral",
+        f"key {key('halt-1')[:16]} holder - Bo neutral",
+        f"key {key('epoch-1')[:16]} holder {ZOE} - neutral",
     }
     assert any(line.startswith(f"version 1 2 1 1 {ZOE} (") for line in lines)
     assert any(line.startswith("version 2 2 1 1 Bo (") for line in lines)

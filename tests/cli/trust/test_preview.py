@@ -19,7 +19,7 @@ STEPS = (
 
 @pytest.fixture
 def answers_no(monkeypatch):
-    monkeypatch.setattr(questions, "can_ask", lambda: True)
+    monkeypatch.setattr(questions, "can_answer", lambda: True)
     monkeypatch.setattr(click, "confirm", lambda *_, **__: False)
 
 

@@ -1,13 +1,16 @@
 """What the header says about observe mode and about looser epochs."""
 
+import json
+
 from msgspec.structs import replace
 
-from sidecar.console.controls import epochs
+from sidecar.console.controls import epochs, trust_documents
 from sidecar.console.controls.epochs import Modes
 from sidecar.console.server.hidden import Hidden
 from sidecar.core import canonical
 from sidecar.core.objects.epoch import NO_DEMANDS
-from tests.support import builders
+from sidecar.core.objects.trust import Role
+from tests.support import builders, rotation
 
 TRUST = builders.make_trust()
 FILES = {canonical.digest(raw): raw for raw in (builders.POLICY, builders.ROUTES)}
@@ -54,3 +57,40 @@ def test_a_sidecar_that_still_serves_under_an_observed_epoch_is_named():
     assert modes == Modes("partly observed", "enforced", {"chat": "partly observed"})
     (line,) = epochs.observe_mode(modes)
     assert (line.answer, "for chat," in line.text) == ("weaker", True)
+
+
+def with_policy(**fields):
+    raw = canonical.encode({**json.loads(builders.POLICY), **fields})
+    FILES[canonical.digest(raw)] = raw
+    return {"policy_blob": raw}
+
+
+def test_a_new_permit_is_no_warning_and_a_doubt_ends_with_its_change():
+    rules = json.loads(builders.POLICY)["rules"]
+    wider = {"rules": [*rules, {**rules[0], "name": "mcp", "paths": ["/mcp"]}]}
+    unclear = with_policy(rules=[{**rules[0], "stream_timeout_ms": 5}])
+    assert [one.answer for one in lines({}, unclear)] == ["cannot tell"]
+    (permit,) = (one for one in lines({}, unclear, {}, with_policy(**wider)) if one.compare[0] != 2)
+    assert (permit.answer, permit.compare) == ("permits", (3, 4))
+
+
+def test_a_lower_threshold_is_a_warning_until_it_is_restored_and_a_further_key_is_none():
+    def following(before, count, threshold):
+        body = builders.trust_body(roles={**builders.ROLES, Role.EPOCH: (count, threshold)})
+        return (
+            rotation.make_successor(before, roles=body.roles)
+            if count == 3
+            else (
+                rotation.make_successor(before, {Role.EPOCH: builders.signers(Role.EPOCH, count)})
+            )
+        )
+
+    def said(*chain):
+        return [one[:2] for one in trust_documents.loosenings(chain, builders.NOW)]
+
+    lowered = following(TRUST, 3, 1)
+    text = "Trust document 2 needs 1 epoch key instead of 2 for an epoch."
+    assert said(TRUST, lowered) == [("weaker", text)]
+    assert said(TRUST, lowered, following(lowered, 3, 2)) == []
+    assert [answer for answer, _ in said(TRUST, following(TRUST, 4, 2))] == ["permits"]
+    assert [answer for answer, _ in said(lowered)] == ["cannot tell"]

@@ -32,6 +32,24 @@ def test_a_fleet_in_which_nothing_is_wrong_has_no_line_also_after_a_restart(page
     expect(page.locator("#controls")).to_be_hidden()
 
 
+def test_after_a_dozen_ordinary_epochs_the_title_is_the_first_thing_on_the_page(page, fleet):
+    (fleet.folder / "earlier.yaml").write_text(POLICY)
+    rule = "    - {{name: more-{0}, action: permit, methods: [POST], paths: [/v1/more-{0}]}}\n"
+    rollout = POLICY + rule.format("new") + "  rollout: {percent: 10, otherwise: earlier.yaml}\n"
+    policies = [rollout, POLICY]
+    policies += [POLICY + "".join(map(rule.format, range(count))) for count in range(10)]
+    *_, last = (fleet.issue(policy) for policy in policies)
+    fleet.wait_until(lambda: f"Epoch {last} " in str(fleet.api("controls")["permits"]))
+    visit(page, f"{fleet.url}/health")
+    expect(page.locator("main > :visible").first.locator("> :first-child > h1")).to_have_text(
+        "Health"
+    )
+    expect(page.locator(".top #weaker")).to_be_hidden()
+    visit(page, f"{fleet.url}/governance")
+    expect(page.locator(".story li").first).to_contain_text("by the new rule more-8")
+    issue(fleet)
+
+
 def test_the_search_takes_the_line_of_audit_digest_and_explains_an_empty_result(page, fleet):
     fleet.request(headers={"x-user": "alice"})
     for text, headline, detail in (
@@ -87,4 +105,10 @@ def test_a_shorter_retention_is_shown_and_without_logs_the_console_cannot_tell(p
     expect(page.locator("#controls [data-is=weaker]")).to_contain_text("audit.retention")
     expect(page.locator("#controls [data-is=weaker]")).to_contain_text("audit.requestedModel")
     fleet.start_console(logs=[])
-    expect(page.locator("#controls")).to_contain_text(re.compile("Cannot tell.*no audit logs"))
+    visit(page, f"{fleet.url}/health")
+    expect(page.locator("#controls")).to_be_hidden()
+    expect(page.locator(".head + #doubts")).to_have_text(re.compile(r"^\d questions? about"))
+    doubt = page.get_by_text(re.compile("Cannot tell.*no audit logs"))
+    expect(doubt).to_be_hidden()
+    page.locator("#doubts summary").click()
+    expect(doubt).to_be_visible()

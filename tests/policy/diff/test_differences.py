@@ -22,6 +22,7 @@ from sidecar.core.rules.policy_body import (
 )
 from sidecar.policy.diff.differences import Change, compare
 from sidecar.policy.diff.effect import EITHER, LOOSENS, NONE, TIGHTENS, Effect
+from sidecar.policy.diff.rollout_variants import JOINING
 
 CHAT = RuleBody("chat", "permit", ("POST",), ("/v1/chat",), (), "cut")
 OPS = RuleBody("ops", "deny", (), ("/ops/**",), (), "cut")
@@ -144,13 +145,14 @@ def test_a_rollout_has_the_effect_of_its_differences() -> None:
     assert (found.where, found.after) == ("rollout", "10% of pods; the others keep p")
     assert found.effect is NONE
     more = msgspec.structs.replace(new, rollout=RolloutBody(otherwise=old, percent=50))
-    change = only(new, more)
+    change, *joining = compare(new, more)
+    assert [one.where for one in joining] == [f"{JOINING}: rule {one.name}" for one in (OPS, ALL)]
     assert (change.before, change.after) == ("10% of pods", "50% of pods")
     assert change.effect is EITHER  # ALL permits more, OPS less
     widened = body(CHAT, ALL, rollout=RolloutBody(otherwise=old, percent=10))
     wider = msgspec.structs.replace(widened, rollout=RolloutBody(otherwise=old, percent=11))
-    assert only(widened, wider).effect is LOOSENS
-    assert only(wider, widened).effect is TIGHTENS
+    assert compare(widened, wider)[0].effect is LOOSENS
+    assert compare(wider, widened)[0].effect is TIGHTENS
     assert compare(new, old)[-1].what == "removed"
 
 

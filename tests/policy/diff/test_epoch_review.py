@@ -1,5 +1,7 @@
 """What a signer is told about an epoch."""
 
+import json
+
 import msgspec
 import pytest
 from msgspec.structs import replace
@@ -118,3 +120,15 @@ def test_the_reason_is_a_claim_that_cannot_forge_a_line(capsys):
 def test_an_end_after_the_year_9999_is_shown():
     assert review({}, {"not_after": 2**52}).looser.value == "yes"
     assert review_lines(review({}, {"not_after": 2**52}))
+
+
+@pytest.mark.parametrize(("other", "verb"), [(WIDER, "get another policy"), (POLICY, "keep chat")])
+def test_the_rules_for_the_pods_outside_a_rollout_are_shown(other, verb):
+    rollout = {"percent": 1, "otherwise": json.loads(other)}
+    raw = canonical.encode({**json.loads(POLICY), "rollout": rollout})
+    found = review({}, {"policy": policy_ref(raw)}, {**BLOBS, canonical.digest(raw): raw}.get)
+    view = "\n".join(review_lines(found))
+    assert f"1% of pods; the others {verb}" in view
+    is_wider = other is WIDER
+    assert ("looser    For the other pods, in rule chat, paths gains /admin." in view) == is_wider
+    assert found.verdict == ("yes, in the policy" if is_wider else "no")

@@ -115,3 +115,10 @@ REST = {**API, "name": "rest", "paths": ["/**"]}
 )
 def test_routes_are_judged_by_the_paths_that_they_open_or_hand_over(old, new, expected):
     assert worst(route_changes(routes_bytes(routes=old), routes_bytes(routes=new))) == expected
+
+
+def test_no_line_contradicts_a_rule_that_permits_everything():
+    old = bundle([rule("chat", "permit", "/v1/chat"), rule("admin", "deny", "/admin")])
+    changes = policy_changes(old, bundle([rule("all", "permit", "/**")]))
+    effects = {one.where: one.effect.value for one in changes}
+    assert effects == {"rule chat": "none", "rule admin": "loosens", "rule all": "loosens"}

@@ -10,11 +10,14 @@ from sidecar.authority.signing import object_signer
 from sidecar.cli.epoch.plan import comparison, kept_draft, wanted_files
 from sidecar.cli.epoch.plan.comparison import Comparison
 from sidecar.cli.epoch.plan.report import Report
+from sidecar.cli.epoch.plan.wanted_files import WantedFiles
 from sidecar.cli.epoch.review import review_epoch
 from sidecar.cli.options.common_options import EXISTING_FOLDER, FILE, Word
 from sidecar.cli.options.peer_options import PeerOptions, peer_options
 from sidecar.core import canonical
 from sidecar.core.objects import epoch
+from sidecar.deployment.scaffold.policies import POLICY_FILE, ROUTES_FILE
+from sidecar.policy.testing.before_signing import case_warnings, refuse_if_any
 from sidecar.runtime.sync.peer_failures import CeremonyError
 from sidecar.terminal import CliError
 
@@ -55,6 +58,12 @@ class _Format(Word):
     help="Status port of an authority, to read the fleet without a password.  [default: "
     "the peers, or listen.status in --config if there is no password]",
 )
+@click.option(
+    "--strict",
+    is_flag=True,
+    help="If the fleet differs, run the test cases beside each policy. If one fails or cannot "
+    "be run, write no draft and exit with status 65.",
+)
 @peer_options
 @click.option(
     "-o",
@@ -71,6 +80,7 @@ def plan(
     draft: Path | None,
     reason: str,
     url: str | None,
+    strict: bool,
     output: str,
 ) -> None:
     """Show how the fleet differs from the files in FOLDER.
@@ -90,6 +100,8 @@ def plan(
     files = wanted_files.read(folder)
     try:
         found = comparison.compare(options, url, folder, files)
+        if strict and found.differs:
+            refuse_if_any(_run_cases(folder, files))
         report = _draft(found, draft, reason) if found.differs else Report(found, None, None)
     except CeremonyError as error:
         hint = " (--force is an option of `epoch issue --draft`)" * ("--force" in str(error))
@@ -97,6 +109,14 @@ def plan(
     report.print(output)
     if found.differs:
         click.get_current_context().exit(terminal.DIFFERENT)
+
+
+def _run_cases(folder: Path, files: WantedFiles) -> list[str]:
+    found = case_warnings([folder / POLICY_FILE], files.policy, files.routes)
+    for name, (policy, routes) in files.by_service.items():
+        source = folder / wanted_files.SERVICES / name / (POLICY_FILE if policy else ROUTES_FILE)
+        found += case_warnings([source], policy or files.policy, routes or files.routes)
+    return found
 
 
 def _draft(found: Comparison, file: Path | None, reason: str) -> Report:

@@ -136,6 +136,12 @@ def _warnings(before: NewestEpoch, files: WantedFiles, reporting: Collection[str
                 f"no sidecar of service {service} reports now, so {SERVICES}/{service} may have no "
                 f"effect{suggest_name(service, reporting)}"
             )
+    if before.epoch is not None and before.epoch.predicate.enforcement == "observe":
+        yield (
+            f"epoch {before.epoch.seq} has `--enforcement observe`, so the files are not enforced, "
+            "and sidecars forward what they deny; no file changes that, so run: epochgate epoch "
+            "issue --keep --enforcement enforce"
+        )
     if before.epoch is not None and before.epoch.predicate.not_after <= before.now:
         yield (
             f"epoch {before.epoch.seq} expired at {format_time(before.epoch.predicate.not_after)}, "

@@ -27,9 +27,11 @@ from sidecar.cli.epoch.plan.wanted_files import WantedFiles
 from sidecar.cli.options import port_forward
 from sidecar.core.issuer.events import Condition
 from sidecar.core.objects import epoch
-from sidecar.core.objects.epoch import Epoch
+from sidecar.core.objects.epoch import Epoch, Predicate
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
+from sidecar.core.rules import enforcement
+from sidecar.core.wording import list_names
 from sidecar.deployment.http_client import check_url, open_url
 from sidecar.runtime.host import clock
 from sidecar.terminal import CliError
@@ -77,7 +79,15 @@ def read(
     Raises:
         CliError: one of them cannot be read, or does not verify.
     """
-    state, unverified = _fetch(url)
+    with tempfile.TemporaryDirectory() as copy:
+        state = _fetch(url, Path(copy))
+        return _find_files(url, state, GovernanceFolder(Path(copy)), pinned, folder, files)
+
+
+def _find_files(
+    url: str, state: _State, kept: GovernanceFolder, pinned: Trust, folder: Path, files: WantedFiles
+) -> tuple[NewestEpoch, Collection[str]]:
+    unverified = list(kept.envelopes())
     chain, rivals = trust_chain.follow(pinned, unverified)
     trust, now = chain[-1], clock.now().wall
     newest = _find_newest(unverified, trust)
@@ -91,14 +101,28 @@ def read(
     predicate = newest[0].predicate
     found = git_history.find_files(folder, files, predicate)
     if found is None or predicate.profile != epoch.BASELINE:
-        raise CliError(
-            f"epoch {predicate.seq} has a policy, routes, a profile or an entry that no commit of "
-            f"{folder} has, so the differences are unknown; if the clone is shallow, run `git "
-            f"fetch --unshallow`; otherwise {USE_PEERS}",
-            terminal.UNVERIFIABLE,
-        )
+        raise CliError(_explain_unknown(predicate, folder, kept), terminal.UNVERIFIABLE)
     before = NewestEpoch((), trust, newest[0], found[:2], None, now, found[2])
     return before, {one.service for one in state.fleet.instances}
+
+
+def _explain_unknown(predicate: Predicate, folder: Path, kept: GovernanceFolder) -> str:
+    """Return why the files of an epoch are not at hand, and what to do."""
+    entries = enforcement.find_entries(predicate, kept.blob) or {}
+    causes = ["has a profile"] * (predicate.profile != epoch.BASELINE)
+    for what, field in (("requires digests of its own", "runtime"), ("has a profile", "profile")):
+        if names := [name for name, entry in entries.items() if getattr(entry, field)]:
+            causes.append(f"{what} for {list_names(names)}")
+    if causes:
+        return (
+            f"epoch {predicate.seq} {' and '.join(causes)}, which no file in Git describes, so the "
+            f"differences are unknown; {USE_PEERS}"
+        )
+    return (
+        f"epoch {predicate.seq} has a policy, routes or an entry that no commit of {folder} has, "
+        "so the differences are unknown; if the clone is shallow, run `git fetch --unshallow`; "
+        f"otherwise {USE_PEERS}"
+    )
 
 
 def _find_newest(unverified: Iterable[bytes], trust: Trust) -> list[Epoch]:
@@ -122,13 +146,8 @@ def _find_doubt(state: _State) -> str | None:
     return None
 
 
-def _download(base: str) -> list[bytes]:
-    with tempfile.TemporaryDirectory() as copy, open_url(base + download.PATH, TIMEOUT_S) as tar:
-        download.unpack(tar, Path(copy))
-        return list(GovernanceFolder(Path(copy)).envelopes())
-
-
-def _fetch(url: str) -> tuple[_State, list[bytes]]:
+def _fetch(url: str, copy: Path) -> _State:
+    """Return the state of an authority, and unpack its governance folder into `copy`."""
     check_url(url)
     base = port_forward.reach_url(url).rstrip("/")
     try:
@@ -136,7 +155,9 @@ def _fetch(url: str) -> tuple[_State, list[bytes]]:
             state = msgspec.json.decode(reply.read(STATE_MAX_BYTES), type=_State)
         problem = _find_doubt(state)
         if problem is None:
-            return state, _download(base)
+            with open_url(base + download.PATH, TIMEOUT_S) as tar:
+                download.unpack(tar, copy)
+            return state
     except urllib.error.HTTPError as error:
         error.close()
         is_busy = error.code == http.HTTPStatus.TOO_MANY_REQUESTS

@@ -3,11 +3,12 @@
 import { link } from "./address.js";
 import { subscribe } from "./api.js";
 import { h } from "./dom.js";
+import { plural } from "./format.js";
 import { icon } from "./parts.js";
 
 const SHOWN = 5; // lines that are never folded
 const listeners = new Set();
-let newest = { enforcement: "unknown", default: "unknown", services: {}, weaker: [], doubts: [] };
+let newest = { enforcement: "unknown", default: "unknown", services: {}, weaker: [], permits: [], doubts: [] };
 
 subscribe("controls", (value) => {
   newest = value;
@@ -30,12 +31,17 @@ export function onControls(listener, signal) {
 export const observedText = (word) => isObserved(word)
   && h("span", { class: "soon" }, word === "observed" ? " The policy is only observed." : " Some sidecars only observe the policy.");
 
-function lines(all, symbol) {
-  const line = ({ text, compare: [from, to] }) => h("p", null, icon(symbol),
-    h("span", null, text, " ", from && h("a", { href: link("governance", { from, to }) }, "Compare")));
-  const drawn = all.map((one) => line({ ...one, compare: one.compare ?? [] }));
-  return all[0] && h("div", { "data-is": symbol }, drawn.slice(0, SHOWN),
-    all[SHOWN] && h("details", null, h("summary", null, `${all.length - SHOWN} more`), drawn.slice(SHOWN)));
+const line = (symbol, { text, compare }) => h("p", null, icon(symbol),
+  h("span", null, text, " ", compare && h("a", { href: link("governance", { from: compare[0], to: compare[1] }) }, "Compare")));
+
+/** The banner above the page. */
+export function weakerLines() {
+  const drawn = newest.weaker.map((one) => line("weaker", one));
+  return drawn[0] && h("div", { "data-is": "weaker" }, drawn.slice(0, SHOWN),
+    drawn[SHOWN] && h("details", null, h("summary", null, `${drawn.length - SHOWN} more`), drawn.slice(SHOWN)));
 }
 
-export const controlLines = () => [lines(newest.weaker, "weaker"), lines(newest.doubts, "unchecked")];
+/** One line below the title of a page, which opens to all that the console cannot tell. */
+export const doubtsLine = () => newest.doubts[0] && h("details", { id: "doubts" },
+  h("summary", null, `${plural(newest.doubts.length, "question")} about controls that the console cannot answer`),
+  newest.doubts.map((one) => line("unchecked", one)));

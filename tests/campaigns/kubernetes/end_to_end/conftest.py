@@ -8,7 +8,7 @@ _NODE = pytest.StashKey[Node]()
 
 @pytest.fixture(scope="module")
 def node(request, tmp_path_factory):
-    """A new cluster takes less time than clearing an old one."""
+    """A new cluster takes less time than clearing an old one. Each parameter gets its own."""
     with Node(tmp_path_factory.mktemp("node")) as running:
         running.add_image(IMAGE)
         request.config.stash[_NODE] = running

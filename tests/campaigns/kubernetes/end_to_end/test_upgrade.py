@@ -36,7 +36,9 @@ def install_release(fleet, commit):
     return image_of(steps)
 
 
-@pytest.mark.parametrize("commit", PAGES)
+@pytest.mark.parametrize(
+    ("node", "commit"), [(one, one) for one in PAGES], indirect=["node"], ids=PAGES
+)
 def test_an_upgrade_under_streaming_load_loses_no_request_and_passes_none_ungated(node, commit):
     fleet = Fleet(node)
     old_image = install_release(fleet, commit)

@@ -1,6 +1,7 @@
 // Draws the history, the difference between two epochs, and signed bytes.
 
 import { go, link } from "../../lib/address.js";
+import { controls } from "../../lib/controls.js";
 import { h } from "../../lib/dom.js";
 import { badge, facts, icon, mark, part, table, time } from "../../lib/parts.js";
 import { fromBase64, toText } from "../../verify/bytes.js";
@@ -8,6 +9,7 @@ import { box, code, div, failure, markOf, p, quote, row, scopeText, signedBy, so
 import { warning, word } from "./boxes.js";
 
 export const PAGE_SIZE = 10;
+const DELAY_SHOWN_MS = 2000; // an object that is signed and published by one command has no second time
 
 function describe({ sha256: signed, body: { seq, version, halt_id, scope, clears, compaction, requested_by } }) {
   if (version) return ["key", to({ signed }, `Trust document ${version}`)];
@@ -28,8 +30,14 @@ export function historyBox({ epochs, orders, documents }, log, query, problem, w
     records.delete(one.sha256);
     const word = words[one.sha256];
     const isObserved = one.body.enforcement === "observe" || word?.endsWith("observed");
-    return [one.body.issued_at, symbol, [title, isObserved && [" ", badge("observed", "observe mode")]], one.body.reason,
-      note, signedBy(one), markOf(one), word, record && `reported as log record ${record.index}`];
+    // Key holders may sign a draft long after its date, so an object counts from its record. A halt has no draft.
+    const drafted = one.body.action !== "halt" && one.body.issued_at;
+    const at = (drafted && record?.at_ms) || one.body.issued_at;
+    const name = one.body.version ? `Trust document ${one.body.version} ` : !one.body.halt_id && `Epoch ${one.body.seq} `;
+    const permits = controls().permits.filter(({ text }) => name && text.startsWith(name));
+    return [at, symbol, [title, isObserved && [" ", badge("observed", "observe mode")]], one.body.reason,
+      drafted && (record ? at - drafted >= DELAY_SHOWN_MS && ["drafted ", time(drafted)] : "time of its draft"),
+      ...permits.map(({ text }) => text.slice(name.length, -1)), note, signedBy(one), markOf(one), word, record && `reported as log record ${record.index}`];
   });
   for (const { kind, number, at_ms, text, reason } of records.values()) {
     const isUnread = kind === "epoch" && !problem && number < epochs.at(-1)?.body.seq;

@@ -2,7 +2,7 @@
 
 import { params } from "../../lib/address.js";
 import { getJson, isStale, serverNow, silenceMs, subscribe } from "../../lib/api.js";
-import { enforcement, observedText, onControls } from "../../lib/controls.js";
+import { controls, doubtsLine, enforcement, observedText, onControls } from "../../lib/controls.js";
 import { h, render } from "../../lib/dom.js";
 import { plural } from "../../lib/format.js";
 import { blank, command, head, mark, notice, part, time } from "../../lib/parts.js";
@@ -76,6 +76,7 @@ function drawTop(state, news, epoch) {
       state.trust.source === "server" && "with keys from this server",
       !params().signed && !params().from && h("a", { href: "#history" }, "History"),
       location.search && to({}, "Back to the overview")),
+    doubtsLine(),
   ];
 }
 
@@ -145,7 +146,7 @@ export function mount(root, signal) {
       : blank("No epoch has been issued.", p("Sidecars deny all requests (EG101) until you sign one:"),
         command("epochgate epoch issue --policy policy.yaml --routes routes.yaml"))]);
     // The key changes every 8 s, so that failed requests are repeated.
-    if (!isNew("rest", seen.objects, location.search, number, log, Date.now() >> 13)) return;
+    if (!isNew("rest", seen.objects, location.search, number, log, controls().permits, Date.now() >> 13)) return;
     const [key, content] = [seen.rest, await drawRest(state, news, epoch, log)];
     if (key === seen.rest) render(rest, content);
     root.dataset.ready = "";

@@ -2,7 +2,7 @@
 
 import { params } from "../../lib/address.js";
 import { getJson, isStale, serverNow, sources, subscribe } from "../../lib/api.js";
-import { enforcement, isObserved, observedText, onControls } from "../../lib/controls.js";
+import { doubtsLine, enforcement, isObserved, observedText, onControls } from "../../lib/controls.js";
 import { h, render } from "../../lib/dom.js";
 import { count, duration, plural } from "../../lib/format.js";
 import { blank, command, head, mark, time } from "../../lib/parts.js";
@@ -105,6 +105,7 @@ function dashboard(fleet) {
   return [
     head("Health", verdict(fleet), fleet.epoch ? `epoch ${fleet.epoch}` : "no epoch",
       lease && `shortest lease ${duration(lease)}`, mark("reported")),
+    doubtsLine(),
     h("div", { class: "stack" }, notices(fleet)),
     h("div", { class: "cols" },
       h("div", { class: "w8 stack" }, instances(fleet), lastHour(fleet), peers(fleet), authorities(fleet)),
