@@ -171,6 +171,8 @@ def _sign_object(
     if not dry_run:
         publish_command = draft_file.next_commands(file, kind.role)[1]
         sign_commands.print_next_step(file, publish_command, missing=tally.missing)
+        if kind.role is Role.EPOCH:
+            terminal.print_text("To make all copies useless, run: epochgate epoch renew")
 
 
 @click.command(epilog=PUBLISH_EXAMPLES)

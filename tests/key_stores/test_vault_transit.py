@@ -18,7 +18,7 @@ from tests.key_stores.stored_keys import MESSAGE, call, refusal, sign_an_epoch, 
 from tests.support import programs
 from tests.support.valkey import free_port
 
-TOKEN = "only-for-this-test"
+TOKEN = "st_version"  # also a part of `latest_version` in replies, which must stay whole
 
 
 @pytest.fixture(autouse=True)

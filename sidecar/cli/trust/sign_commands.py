@@ -208,7 +208,8 @@ def print_next_step(file: Path, command: str, *if_missing: str, missing: int) ->
     send = f"next: send {file} to the holders of the keys that may still sign"
     terminal.print_text("", *((send, *if_missing) if missing else (f"complete. next: {command}",)))
     terminal.print_text(
-        f"Nothing is in force yet. To discard the draft, delete each copy of {file}."
+        f"Nothing is in force yet. To discard the draft, delete each copy of {file}. "
+        "A copy in the history of Git keeps its signatures."
     )
 
 

@@ -9,9 +9,11 @@ from sidecar.audit.format import log_start
 from sidecar.cli.explain.commands import explain
 from sidecar.console.proofs.proof_source import ProofSource
 from sidecar.core.log.record import MODEL_ANNOTATION
+from sidecar.core.objects.trust import Role
 from tests.audit_report.builders import Authority, Pod
 from tests.audit_report.logs.fleet import prune
 from tests.support import builders
+from tests.support.rotation import with_holders
 
 OLD, NEW = "a" * 64, "b" * 64
 
@@ -122,3 +124,23 @@ def test_signers_are_named_only_if_a_trust_document_confirms_them(tmp_path, pod,
     (tmp_path / "other.json").write_bytes(builders.trust_bytes(domain="other"))
     rows = told(which, pod.folder, "--trust", tmp_path / "other.json")
     assert "does not confirm the signatures" in rows["Signed by"]
+
+
+def test_signers_are_named_by_the_trust_document_of_that_time(tmp_path, pod, authority):
+    which, first = pod.permit(authority.epoch, at=4), authority.trust
+    later = authority.next_trust(at=5, keys=with_holders({(Role.EPOCH, 1): "Later"}))
+    (tmp_path / "now").mkdir()
+    (tmp_path / "now/trust.json").write_bytes(later.raw)
+    words = (pod.write(), "--trust", tmp_path / "now/trust.json")
+    # Nothing links another first version to the document that the user trusts.
+    forged = builders.trust_bytes(keys=with_holders({(Role.EPOCH, 1): "Forged"}))
+    (tmp_path / "now/trust-0.json").write_bytes(forged)
+    assert "the sidecar had version 1 of the trust document" in told(which, *words)["Signed by"]
+    (tmp_path / "now/trust-1.json").write_bytes(first.raw)
+    assert told(which, *words) == told(which, pod.folder, "--trust", authority.trust_file)
+
+
+def test_the_variant_of_a_rollout_is_named(pod, authority):
+    ids = [pod.permit(authority.epoch, at=4, rollout=one) for one in ("within", "otherwise")]
+    within, outside = (told(one, pod.write())["Rollout"] for one in ids)
+    assert ("was within" in within, "rollout.otherwise" in outside) == (True, True)

@@ -29,6 +29,7 @@ def sections_of(authority, *pods, since=None):
         add = sections.begin_log(pod.origin, len(pod.lines))
         for record in records_of(pod):
             add(record)
+        sections.end_log(is_verified=True)
     approved = sections.governed.approved_models()
     return (
         sections.governed.section(), sections.decisions.section((), approved),

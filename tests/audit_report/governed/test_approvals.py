@@ -44,3 +44,17 @@ def test_requests_with_files_that_no_epoch_approved_are_counted(
     )
     page = document([], decisions.render(found, of_epochs.replay, parts.LogNumbers([])))
     assert ("1 request was served with model files that no" in page) == bool(unapproved)
+
+
+@pytest.mark.parametrize("has_worker", [False, True])
+@pytest.mark.parametrize(("then", "doubtful"), [(B, 2), (A, 0)], ids=["other", "same"])
+def test_permits_just_before_a_swap_was_noticed_are_doubtful(tmp_path, has_worker, then, doubtful):
+    authority, main = Authority(tmp_path / "authority"), Pod(NOWHERE, part="follower")
+    workers = [Pod(NOWHERE, part="worker-0")] * has_worker
+    epoch = authority.issue_epoch(at=1, runtime=REQUIRES_A)
+    measure(main, 10, w=A)
+    for at in (1000, 18_000, 19_900):
+        [main, *workers][-1].permit(epoch, at=at)
+    measure(main, 20_000, w=None)  # while the files are read again
+    measure(main, 21_000, w=then)
+    assert sections_of(authority, main, *workers)[1].model_files.before_noticed == doubtful

@@ -315,3 +315,15 @@ def test_what_exceeds_a_limit_is_stated(authority, pod, tmp_path, monkeypatch):
     [stop] = msgspec.to_builtins(collect(Governance(), pod, other))["stops"]
     assert (stop["effects_left_out"], stop["counts"]["refused"]) == (1, 1)
     assert "More requests may have passed" in stop["effects"][0]["note"]
+
+
+def test_a_halt_lasts_until_its_clear_arrives_whenever_that_was_drafted(authority, pod):
+    halt = authority.halt(at=1000)
+    drafted = {"number": 2, "clears": halt.body.halt_id, "issued_at": NOW + 4000}
+    clear = builders.make_order(authority.trust, **drafted)
+    authority.record("clear", 2, clear.raw, at=49_000, id=clear.body.halt_id)
+    pod.obey(halt, at=1100)
+    pod.obey(clear, at=49_100)
+    stops = [collect(authority.load(), pod, until=until).stops[0] for until in (30_000, 60_000)]
+    assert [one.state for one in stops] == ["in force", "cleared"]
+    assert stops[1].cleared_at == NOW + 49_000

@@ -170,3 +170,11 @@ def test_a_missing_policy_is_an_error_that_says_how_to_publish_it(fleet: Fleet) 
     assert "epochgate policy publish FILE" in done.output
     fleet.json("policy", "publish", fleet.folder / "policy.json", *fleet.peers())
     assert fleet.json(*issue(fleet, "--keep"))["epoch"] == 2
+
+
+def test_strict_signs_nothing_if_a_test_case_fails(fleet: Fleet) -> None:
+    (fleet.folder / "cases.yaml").write_text(CASES)
+    assert fleet.run(*issue(fleet, *both(fleet), "--strict")).exit_code == 0
+    done = fleet.run(*issue(fleet, "--policy", fleet.folder / "newer.json", "--strict"))
+    assert (done.exit_code, "the test case 'chat' in" in done.stderr) == (65, True)
+    assert fleet.json("epoch", "renew", *issue(fleet)[2:])["epoch"] == 2

@@ -57,6 +57,13 @@ def test_the_console_reads_as_viewer_and_finds_the_log_of_the_sidecar(run, tmp_p
     assert console.public.port == 18020
 
 
+def test_the_console_gets_the_log_of_each_service(run, tmp_path):
+    run("init . --service chat --service embed")
+    sidecars = [read.read_sidecar(file, {}).config for file in tmp_path.glob("sidecar*.yaml")]
+    logs = read.read_console(tmp_path / "console.yaml", {}).config.logs
+    assert (len(logs), set(logs)) == (2, {one.audit.dir for one in sidecars})
+
+
 @pytest.mark.parametrize("platform", ["local", "systemd", "compose", "kubernetes", "helm"])
 def test_no_secret_is_printed_or_gets_into_git(run, tmp_path, platform):
     printed = run(f"init . --for {platform}").output

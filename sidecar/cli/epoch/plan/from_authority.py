@@ -30,8 +30,6 @@ from sidecar.core.objects import epoch
 from sidecar.core.objects.epoch import Epoch, Predicate
 from sidecar.core.objects.trust import Trust
 from sidecar.core.reason import ProtocolError
-from sidecar.core.rules import enforcement
-from sidecar.core.wording import list_names
 from sidecar.deployment.http_client import check_url, open_url
 from sidecar.runtime.host import clock
 from sidecar.terminal import CliError
@@ -79,15 +77,7 @@ def read(
     Raises:
         CliError: one of them cannot be read, or does not verify.
     """
-    with tempfile.TemporaryDirectory() as copy:
-        state = _fetch(url, Path(copy))
-        return _find_files(url, state, GovernanceFolder(Path(copy)), pinned, folder, files)
-
-
-def _find_files(
-    url: str, state: _State, kept: GovernanceFolder, pinned: Trust, folder: Path, files: WantedFiles
-) -> tuple[NewestEpoch, Collection[str]]:
-    unverified = list(kept.envelopes())
+    state, unverified = _fetch(url)
     chain, rivals = trust_chain.follow(pinned, unverified)
     trust, now = chain[-1], clock.now().wall
     newest = _find_newest(unverified, trust)
@@ -101,28 +91,25 @@ def _find_files(
     predicate = newest[0].predicate
     found = git_history.find_files(folder, files, predicate)
     if found is None or predicate.profile != epoch.BASELINE:
-        raise CliError(_explain_unknown(predicate, folder, kept), terminal.UNVERIFIABLE)
+        raise CliError(_explain_unknown(predicate, folder), terminal.UNVERIFIABLE)
     before = NewestEpoch((), trust, newest[0], found[:2], None, now, found[2])
     return before, {one.service for one in state.fleet.instances}
 
 
-def _explain_unknown(predicate: Predicate, folder: Path, kept: GovernanceFolder) -> str:
-    """Return why the files of an epoch are not at hand, and what to do."""
-    entries = enforcement.find_entries(predicate, kept.blob) or {}
-    causes = ["has a profile"] * (predicate.profile != epoch.BASELINE)
-    for what, field in (("requires digests of its own", "runtime"), ("has a profile", "profile")):
-        if names := [name for name, entry in entries.items() if getattr(entry, field)]:
-            causes.append(f"{what} for {list_names(names)}")
-    if causes:
-        return (
-            f"epoch {predicate.seq} {' and '.join(causes)}, which no file in Git describes, so the "
-            f"differences are unknown; {USE_PEERS}"
+def _explain_unknown(predicate: Predicate, folder: Path) -> str:
+    """Return why the files of an epoch are not at hand. An authority serves no entries."""
+    cause = f"a policy or routes that no commit of {folder} has"
+    if predicate.profile != epoch.BASELINE:
+        cause = "a profile, which no file in Git describes"
+    elif predicate.services is not msgspec.UNSET:
+        cause = (
+            "a service with required digests, such as those of model files, or with a profile, "
+            f"which no file in Git describes, or it has {cause}"
         )
-    return (
-        f"epoch {predicate.seq} has a policy, routes or an entry that no commit of {folder} has, "
-        "so the differences are unknown; if the clone is shallow, run `git fetch --unshallow`; "
-        f"otherwise {USE_PEERS}"
-    )
+    text = f"the differences are unknown; {USE_PEERS}. Epoch {predicate.seq} has {cause}."
+    if git_history.is_shallow(folder):
+        text += " This clone is shallow, so `git fetch --unshallow` may be enough."
+    return text
 
 
 def _find_newest(unverified: Iterable[bytes], trust: Trust) -> list[Epoch]:
@@ -146,8 +133,13 @@ def _find_doubt(state: _State) -> str | None:
     return None
 
 
-def _fetch(url: str, copy: Path) -> _State:
-    """Return the state of an authority, and unpack its governance folder into `copy`."""
+def _download(base: str) -> list[bytes]:
+    with tempfile.TemporaryDirectory() as copy, open_url(base + download.PATH, TIMEOUT_S) as tar:
+        download.unpack(tar, Path(copy))
+        return list(GovernanceFolder(Path(copy)).envelopes())
+
+
+def _fetch(url: str) -> tuple[_State, list[bytes]]:
     check_url(url)
     base = port_forward.reach_url(url).rstrip("/")
     try:
@@ -155,9 +147,7 @@ def _fetch(url: str, copy: Path) -> _State:
             state = msgspec.json.decode(reply.read(STATE_MAX_BYTES), type=_State)
         problem = _find_doubt(state)
         if problem is None:
-            with open_url(base + download.PATH, TIMEOUT_S) as tar:
-                download.unpack(tar, copy)
-            return state
+            return state, _download(base)
     except urllib.error.HTTPError as error:
         error.close()
         is_busy = error.code == http.HTTPStatus.TOO_MANY_REQUESTS

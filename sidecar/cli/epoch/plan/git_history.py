@@ -50,6 +50,11 @@ def find_files(
     return None
 
 
+def is_shallow(folder: Path) -> bool:
+    """Return whether the folder is in a clone that lacks older commits."""
+    return _git(folder, "rev-parse", "--is-shallow-repository").strip() == b"true"
+
+
 def _versions(folder: Path, present: WantedFiles) -> Iterator[WantedFiles]:
     """Yield the present files, and then those of each commit, the newest first."""
     yield present

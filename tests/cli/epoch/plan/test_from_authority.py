@@ -22,23 +22,27 @@ def test_an_authority_counts_only_with_its_trust_document_its_files_and_its_peer
     config.write_text(config.read_text().replace("127.0.0.1:0", address))
     clone.write_config = lambda: config
 
-    def status(trust="trust.json"):
-        words = ("epoch", "plan", "--trust", trust, "--url", f"http://{address}")
-        return clone.fleet.run(*words).exit_code
+    def plan(trust="trust.json"):
+        return clone.fleet.run("epoch", "plan", "--trust", trust, "--url", f"http://{address}")
 
     def wait_for(wanted):
         deadline = time.monotonic() + 30
-        while (found := status()) != wanted:
+        while (found := plan().exit_code) != wanted:
             assert time.monotonic() < deadline, found
             time.sleep(0.05)
 
     assert clone.fleet.run("trust", "init", "--domain", "test", "--out", "other").exit_code == 0
     with clone.authority():
         wait_for(0)
-        assert status("other/trust.json") == VERIFICATION_FAILED
+        assert plan("other/trust.json").exit_code == VERIFICATION_FAILED
         write("policy.yaml", OWN)
-        assert status() == UNVERIFIABLE
+        assert (plan().exit_code, "that no commit of" in plan().stderr) == (UNVERIFIABLE, True)
         write("policy.yaml", builders.POLICY)
+        digest = ("--model", f"llama={'a' * 64}")
+        assert clone.epoch("issue", "--for", "embed", *digest).exit_code == 0
+        wait_for(UNVERIFIABLE)
+        said = plan().stderr
+        assert ("required digests" in said, "--unshallow" in said) == (True, False)
         with contextlib.ExitStack() as paused:
             for server in clone.servers[1:]:
                 server.pause()

@@ -1,5 +1,6 @@
 """The files of an epoch are found in the commits of a repository."""
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -28,3 +29,9 @@ def test_git_has_the_files_of_an_epoch_with_links_and_rollouts(clone):
     commit()
     found = git_history.find_files(Path(), wanted_files.read(Path()), predicate)
     assert found == (plan.policy, plan.routes, plan.entries)
+
+
+def test_only_a_clone_that_lacks_commits_is_shallow(files, tmp_path):
+    commit()
+    subprocess.run(["git", "clone", "-q", "--depth=1", f"file://{tmp_path}", "cut"], check=True)
+    assert [git_history.is_shallow(one) for one in (tmp_path, tmp_path / "cut")] == [False, True]
