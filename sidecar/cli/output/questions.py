@@ -4,7 +4,6 @@ import os
 import sys
 from collections.abc import Callable
 from contextlib import ExitStack, redirect_stderr, suppress
-from pathlib import Path
 from typing import TypeVar
 
 import click
@@ -53,7 +52,7 @@ def confirm(question: str, *, yes: bool) -> None:
     with ExitStack() as stack:
         if not (sys.stderr and sys.stderr.isatty()):
             with suppress(OSError):  # then the question goes where the other messages go
-                screen = Path(os.ttyname(sys.stdin.fileno())).open("w")  # noqa: SIM115
-                stack.enter_context(redirect_stderr(stack.enter_context(screen)))
+                screen = os.open(os.ttyname(sys.stdin.fileno()), os.O_WRONLY | os.O_NOCTTY)
+                stack.enter_context(redirect_stderr(stack.enter_context(os.fdopen(screen, "w"))))
         if not click.confirm(escape.terminal_line(question), err=True):
             raise CliError("cancelled; nothing has changed")

@@ -260,8 +260,8 @@ class Stage:
         for sidecar in self._sidecars.values():
             wait_until(lambda one=sidecar: one.status()["trust_version"] == version, "its adoption")
         for authority in self._authorities:
-            copies = authority.state / "history"
-            wait_until(lambda at=copies: len(list(at.glob("*-trust-*"))) >= version, "its record")
+            log = authority.state / "governance/00000000.jsonl"
+            wait_until(lambda at=log: at.read_text().count('"type":"trust"') >= version, "a record")
 
     def _rollout(self, _step):
         self._sign(models=[*self._epoch.models, MODELS[-1]], has_rollout=True)
