@@ -112,3 +112,13 @@ def test_a_shorter_retention_is_shown_and_without_logs_the_console_cannot_tell(p
     expect(doubt).to_be_hidden()
     page.locator("#doubts summary").click()
     expect(doubt).to_be_visible()
+
+
+def test_a_lower_threshold_gets_the_banner(page, fleet):
+    config = ("--config", "authority.yaml")
+    roots = ("--key", "trust/keys/root-1.key", "--key", "trust/keys/root-2.key")
+    fleet.command("trust", "set-threshold", "--role", "epoch", "1", *config, "--out", "draft.json")
+    fleet.command("trust", "sign", "draft.json", *config, *roots)
+    fleet.command("trust", "publish", "draft.json", *config)
+    visit(page, f"{fleet.url}/health")
+    expect(page.locator("#controls")).to_contain_text("needs 1 epoch key instead of 2")
