@@ -20,6 +20,64 @@ _HEX_HOLE: Final = msgspec.Raw(b'"\0"')  # for hexadecimal digits, which need no
 
 _encode: Final = msgspec.json.Encoder().encode
 
+FIXED: Final = None
+# Each field of a record, with its hole if it varies. A test fails for a field that is not listed.
+# A field may be FIXED only if snapshot, route and rule give its value, or if `Recorder._is_usual`
+# keeps the permits in which it varies away from templates. `fill` has the holes in this order.
+DECISION_FIELDS: Final[dict[str, object]] = {
+    "annotations": UNSET,  # varies, and comes first if it is there
+    "beat": FIXED,
+    "boot": FIXED,
+    "clause": FIXED,
+    "decision": FIXED,
+    "decision_id": _HEX_HOLE,
+    "epoch": FIXED,
+    "headers": FIXED,
+    "inst": FIXED,
+    "lease_ms_left": _RAW_HOLE,
+    "method": _RAW_HOLE,
+    "parent_id": FIXED,
+    "path": _RAW_HOLE,
+    "policy_sha": FIXED,
+    "prev": _HEX_HOLE,
+    "reason": FIXED,
+    "req_h": FIXED,
+    "rollout": FIXED,
+    "route": FIXED,
+    "rule": FIXED,
+    "seq": _RAW_HOLE,
+    "subject_h": FIXED,
+    "tenant_h": FIXED,
+    "trace_id": _RAW_HOLE,
+    "trust_v": FIXED,
+    "ts": _RAW_HOLE,
+    "type": FIXED,
+    "upstream": FIXED,
+    "v": FIXED,
+}
+# The same for outcomes. `Recorder.record_outcome` keeps a template for each status.
+OUTCOME_FIELDS: Final[dict[str, object]] = {
+    "boot": FIXED,
+    "decision_id": _RAW_HOLE,
+    "dur_us": _RAW_HOLE,
+    "inst": FIXED,
+    "outcome": FIXED,
+    "prev": _HEX_HOLE,
+    "reason": FIXED,
+    "resp_h": FIXED,
+    "sent": FIXED,
+    "seq": _RAW_HOLE,
+    "status": FIXED,
+    "ts": _RAW_HOLE,
+    "type": FIXED,
+    "v": FIXED,
+}
+
+
+def _cut_at_holes(sample: DecisionRecord | OutcomeRecord, fields: dict[str, object]) -> list[bytes]:
+    holes = {name: hole for name, hole in fields.items() if hole is not FIXED}
+    return _encode(replace(sample, **holes)).split(_HOLE)
+
 
 class DecisionTemplate:
     """Writes the decisions that differ from a sample only in the arguments of `fill`."""
@@ -27,19 +85,9 @@ class DecisionTemplate:
     __slots__ = ("_parts",)
 
     def __init__(self, sample: DecisionRecord) -> None:
-        with_holes = replace(
-            sample,
-            annotations=UNSET,
-            decision_id=msgspec.Raw(b'"%b-\0"' % sample.boot.encode()),
-            lease_ms_left=_RAW_HOLE,
-            method=_RAW_HOLE,
-            path=_RAW_HOLE,
-            prev=_HEX_HOLE,
-            seq=_RAW_HOLE,
-            trace_id=_RAW_HOLE,
-            ts=_RAW_HOLE,
-        )
-        self._parts = _encode(with_holes).removeprefix(b"{").split(_HOLE)
+        parts = _cut_at_holes(sample, DECISION_FIELDS)
+        # Only the number at the end of the decision ID varies.
+        self._parts = [b"%b%b-" % (parts[0].removeprefix(b"{"), sample.boot.encode()), *parts[1:]]
 
     def fill(
         self,
@@ -86,15 +134,7 @@ class OutcomeTemplate:
     __slots__ = ("_parts",)
 
     def __init__(self, sample: OutcomeRecord) -> None:
-        with_holes = replace(
-            sample,
-            decision_id=_RAW_HOLE,
-            dur_us=_RAW_HOLE,
-            prev=_HEX_HOLE,
-            seq=_RAW_HOLE,
-            ts=_RAW_HOLE,
-        )
-        self._parts = _encode(with_holes).split(_HOLE)
+        self._parts = _cut_at_holes(sample, OUTCOME_FIELDS)
 
     def fill(self, decision_id: str, dur_us: int, prev: str, seq: int, ts: int) -> bytes:
         """Return the record with these fields."""

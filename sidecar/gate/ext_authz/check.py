@@ -25,6 +25,7 @@ from sidecar.core.decision.gate import (
     is_observe_mode,
     recheck,
 )
+from sidecar.core.decision.outcome import RECORDED_OUTCOMES, Outcome
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.log.record import AUTHZ_ANNOTATION
 from sidecar.core.reason import ProtocolError, Reason
@@ -42,7 +43,6 @@ from sidecar.gate.proxy.error_forms.json_rpc import EDGE_BYTES
 from sidecar.gate.proxy.http1 import client_address, request_mark
 from sidecar.gate.proxy.http1.header_names import TEST_HEADER
 from sidecar.gate.proxy.http1.request_parser import BODILESS, ParsedRequest
-from sidecar.gate.proxy.outcome import RECORDED_OUTCOMES, Outcome
 
 log = logging.getLogger(__name__)
 

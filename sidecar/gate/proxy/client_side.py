@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from sidecar.core.decision.gate import Denial
+from sidecar.core.decision.outcome import Outcome
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header, RequestHead
@@ -17,7 +18,6 @@ from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.gate.proxy.context import ProxyContext
 from sidecar.gate.proxy.error_forms.forms import Caller
 from sidecar.gate.proxy.http1.response_parser import ResponseHead
-from sidecar.gate.proxy.outcome import Outcome
 from sidecar.gate.proxy.sides import ExchangeEvents, Owner, ServiceSide
 from sidecar.gate.proxy.upstream.attempt import Attempt
 from sidecar.gate.proxy.upstream_http2.upstreams import Http2Upstreams, Waiter

@@ -17,6 +17,7 @@ from sidecar.core.decision.gate import (
     decide,
     deny_unrouted,
 )
+from sidecar.core.decision.outcome import Outcome
 from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Snapshot
 from sidecar.core.grpc_code import GrpcCode
@@ -37,7 +38,6 @@ from sidecar.gate.proxy.http1.request_parser import ParsedRequest, RequestParser
 from sidecar.gate.proxy.http2.heads import RequestReader
 from sidecar.gate.proxy.http2.memory_budget import MemoryBudget
 from sidecar.gate.proxy.listener import Inbound
-from sidecar.gate.proxy.outcome import Outcome
 from sidecar.gate.proxy.request_body_files import BodyFiles
 from sidecar.gate.proxy.sides import ServiceSide
 from sidecar.gate.proxy.upstream.pool import UpstreamPool
@@ -104,10 +104,7 @@ class Observer(Protocol):
         """Count a finished exchange.
 
         Args:
-            outcome: How the exchange ended. `permit`, `exempt`: the response was relayed
-                completely. `deny`: the proxy sent a denial. `cut`: it was cut while running.
-                `late`, `abort`: it was aborted after a permit. `failed`: the upstream failed.
-                `gone`: the client disconnected. `mirrored`: a mirror answered a copy.
+            outcome: How the exchange ended; see `outcome.ENDS`.
             reason: Why it ended, or None if the response was relayed completely.
             status: The status that the client got, or 0.
             duration_ns: Time from the decision to the end.

@@ -33,6 +33,7 @@ from sidecar.core.decision.gate import (
     drain_deadline,
     recheck,
 )
+from sidecar.core.decision.outcome import RECORDED_OUTCOMES, Outcome
 from sidecar.core.decision.problem import REROUTED, Problem
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.log.record import GRPC_STATUS_TEXTS
@@ -45,7 +46,7 @@ from sidecar.gate.proxy.context import CONNECT_ATTEMPTS_MAX, ProxyContext
 from sidecar.gate.proxy.error_forms.failure import UPSTREAM_REASONS, describe
 from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 from sidecar.gate.proxy.http1.response_parser import ResponseHead
-from sidecar.gate.proxy.outcome import RECORDED_OUTCOMES, Outcome
+from sidecar.gate.proxy.phase import CONNECTING, ENDED, NEW, READING, RELAYING, WRITING, Phase
 from sidecar.gate.proxy.request_body import RequestBody
 from sidecar.gate.proxy.response import Response
 from sidecar.gate.proxy.sides import ExchangeEvents, ServiceSide
@@ -61,7 +62,7 @@ class Exchange(ExchangeEvents):
     """One request and its response.
 
     Attributes:
-        sent: Whether the request was passed to the present side of the service.
+        has_written: Whether any side of the service has got bytes of the request.
     """
 
     __slots__ = (
@@ -74,8 +75,8 @@ class Exchange(ExchangeEvents):
         "_decision_id",
         "_drain_deadline",
         "_first_byte_ns",
-        "_has_ended",
         "_overhead_ns",
+        "_phase",
         "_request",
         "_request_body",
         "_response",
@@ -87,7 +88,6 @@ class Exchange(ExchangeEvents):
     )
 
     def __init__(self, context: ProxyContext, client: ClientSide, request: ParsedRequest) -> None:
-        super().__init__()
         self._context = context
         self._client = client
         self._request = request
@@ -97,17 +97,22 @@ class Exchange(ExchangeEvents):
         self._upstream: ServiceSide | None = None
         self._response = Response()
         self._started_ns = 0
-        self._decided_ns = 0  # while the write of a permitted head is not checked; otherwise 0
+        self._decided_ns = 0
         self._overhead_ns = 0
         self._first_byte_ns = 0
-        self._has_ended = False
+        self._phase = NEW
         self._connect_attempts = 0
         self._connecting: Attempt | None = None  # the attempt that is running
         self._total_deadline = 0
         self._drain_deadline = 0  # boot time at which a drain ends; 0 while no drain is running
         self._unsent_body = b""  # read for an upstream connection that closed before the first byte
-        self.has_written = False  # whether any upstream connection has got bytes of the request
+        self.has_written = False
         context.in_flight += 1
+
+    @property
+    def sent(self) -> bool:
+        """Whether the present side of the service has the request."""
+        return self._phase is RELAYING or self._phase is WRITING
 
     @property
     def awaits_response(self) -> bool:
@@ -132,10 +137,8 @@ class Exchange(ExchangeEvents):
         """Decide, and forward the request as soon as there is an upstream connection."""
         context = self._context
         now = context.clock()
-        if not self._started_ns:
-            self._started_ns = now.boot
-            if context.timeouts.total_ms:
-                self._total_deadline = now.boot + context.timeouts.total_ms * NS_PER_MS
+        if self._phase is NEW:
+            self._start_clocks(now)
         if (
             (not self._request_body.done or self._request_body.has_backlog)
             and self._request.head.invocation is None
@@ -153,6 +156,21 @@ class Exchange(ExchangeEvents):
         else:
             self._connect(decision)
 
+    def _has_ended(self) -> bool:
+        # mypyc would assume that an attribute is unchanged after calls that can end the exchange.
+        return self._phase is ENDED
+
+    def _enter(self, phase: Phase) -> None:
+        if self._has_ended():
+            raise RuntimeError("an exchange that has ended cannot go on")
+        self._phase = phase
+
+    def _start_clocks(self, now: Now) -> None:
+        self._phase, self._started_ns = READING, now.boot
+        total_ms = self._context.timeouts.total_ms
+        if total_ms:
+            self._total_deadline = now.boot + total_ms * NS_PER_MS
+
     def _upstream_for(self, decision: Permit | Exempt, now: Now) -> ServiceSide | None:
         client, head = self._client, self._request.head
         if isinstance(decision, Exempt):
@@ -160,6 +178,7 @@ class Exchange(ExchangeEvents):
         return client.upstream_for(decision.route.upstream, head, now, is_exempt=False)
 
     def _connect(self, decision: Permit | Exempt) -> None:
+        self._enter(CONNECTING)
         if self._connect_attempts < CONNECT_ATTEMPTS_MAX:
             self._connect_attempts += 1
             self._connecting = self._client.connect(
@@ -175,6 +194,7 @@ class Exchange(ExchangeEvents):
         """Continue with the new upstream connection."""
         decision = self._decision
         if decision is None:
+            self._enter(READING)
             self.begin()
             return
         now = self._context.clock()
@@ -239,7 +259,7 @@ class Exchange(ExchangeEvents):
         payload = body.read(self._client)
         if payload or body.is_taken != was_taken:
             self._send_body(payload, done=body.is_taken)
-        if not self._has_ended:
+        if not self._has_ended():
             self._finish_if_sent(now)
 
     def _send_body(self, payload: bytes, *, done: bool) -> None:
@@ -261,7 +281,7 @@ class Exchange(ExchangeEvents):
 
     def _on_connected(self, upstream: ServiceSide | None) -> None:
         self._connecting = None
-        if not self._has_ended:
+        if not self._has_ended():
             self._client.on_upstream_connected(upstream)
         elif upstream is not None:
             upstream.give_back()
@@ -285,21 +305,22 @@ class Exchange(ExchangeEvents):
     ) -> None:
         """Send the head and the available part of the body."""
         context, request, done = self._context, self._request, self._request_body.is_taken
+        self._enter(WRITING)
+        self._decided_ns = now.boot
         if isinstance(decision, Exempt):
             upstream.prepare(request, b"", body, done=done)
         else:
             assert self._decision_id is not None
             own_headers = context.request_headers(decision, request.head, self._decision_id, now)
             upstream.prepare(request, own_headers, body, done=done)
-            self._decided_ns = now.boot
             # Nothing slow may happen between this reading of the clocks and the write.
             if not self.may_write(context.clock()):
                 return
         self._upstream = upstream
-        self.sent = upstream.send(decision, self, self._client)
-        if self._has_ended:
+        is_sent = upstream.send(decision, self, self._client)
+        if self._has_ended():
             return
-        if not self.sent:  # the connection had closed before the first byte, so take another one
+        if not is_sent:  # the connection had closed before the first byte, so take another one
             self._unsent_body = body
             self._connect(decision)
             return
@@ -308,13 +329,13 @@ class Exchange(ExchangeEvents):
         if not upstream.reports_writes:
             now = context.clock()
             self.on_written(now)
-        if not self._has_ended:
+        if not self._has_ended():
             self.restart_timeout(now)
 
     def may_write(self, now: Now) -> bool:
         """Return whether bytes of the request may be written now; if not, end the exchange."""
         decision = self._decision
-        if not self._decided_ns or not isinstance(decision, Permit):
+        if self._phase is not WRITING or not isinstance(decision, Permit):
             return self.recheck(now)
         # A request that has not begun must not drain.
         snapshot = self._context.gate.snapshot
@@ -331,13 +352,14 @@ class Exchange(ExchangeEvents):
     def on_written(self, now: Now) -> None:
         """Check that bytes of the request were written in time. `now` was read afterwards."""
         self.has_written = True
-        decision, decided_ns = self._decision, self._decided_ns
-        if not decided_ns or not isinstance(decision, Permit):
+        if self._phase is not WRITING:
             self.recheck(now, "late")
             return
-        self._overhead_ns, self._decided_ns = now.boot - decided_ns, 0
-        if closed_reason(decision.snapshot, now) is not None:
-            self.on_late_head(now)
+        self._phase, decision = RELAYING, self._decision
+        if isinstance(decision, Permit):
+            self._overhead_ns = now.boot - self._decided_ns
+            if closed_reason(decision.snapshot, now) is not None:
+                self.on_late_head(now)
 
     def on_late_head(self, now: Now) -> None:
         """End the exchange without a drain, because its head may have been written too late."""
@@ -468,7 +490,6 @@ class Exchange(ExchangeEvents):
             self._fail_upstream(Reason.UPSTREAM_INVALID, problem, now)
             return
         assert self._decision is not None
-        self.sent = False
         self._client.deadline = self._total_deadline
         self._connect(self._decision)
 
@@ -506,10 +527,12 @@ class Exchange(ExchangeEvents):
     def recheck(self, now: Now, end: Outcome = "cut") -> bool:
         """Return whether the exchange is still permitted; if not, cut it with the outcome `end`."""
         decision = self._decision
-        if not isinstance(decision, Permit) or not self.sent or self._has_ended:
-            return not self._has_ended and not (
-                self._request_body.preread_limit and self._deny_early(now)
-            )
+        if not self.sent:
+            if not self._has_ended() and self._request_body.preread_limit:
+                self._deny_early(now)  # the client need not send the rest to a closed gate
+            return not self._has_ended()
+        if not isinstance(decision, Permit):
+            return True
         snapshot = self._context.gate.snapshot
         reason = recheck(snapshot, decision, self._request.head, now)
         deadline = 0
@@ -541,7 +564,7 @@ class Exchange(ExchangeEvents):
     def on_internal_error(self, now: Now) -> None:
         """End the exchange after an unexpected exception. Nothing more is forwarded."""
         context = self._context
-        if self._has_ended:  # the exception came from `_end`
+        if self._has_ended():  # the exception came from `_end`
             self._client.reset()
             self._client.on_exchange_end(now, keep=False)
             return
@@ -554,9 +577,9 @@ class Exchange(ExchangeEvents):
 
     def abandon(self) -> None:
         """End the exchange without a reply. A permit stays without an outcome."""
-        if not self._has_ended:
+        if not self._has_ended():
             self._context.in_flight -= 1
-        self._has_ended = True
+        self._phase = ENDED
 
     def _cut(self, reason: Reason, now: Now, end: Outcome) -> None:
         context = self._context
@@ -616,7 +639,7 @@ class Exchange(ExchangeEvents):
         self._send_local_reply(decision, now, outcome)
 
     def _send_local_reply(self, why: Denial, now: Now, outcome: Outcome) -> None:
-        if self._has_ended:
+        if self._has_ended():
             return  # a recorder that fails closes the gate, which has already cut this exchange
         self._request_body.discard(self._client)
         self._client.send_reply(why, self._decision_id, self._request_body.caller(), now)
@@ -632,14 +655,15 @@ class Exchange(ExchangeEvents):
     def _end(
         self, outcome: Outcome, reason: Reason | None, status: int, now: Now, *, keep: bool
     ) -> None:
-        if self._has_ended:
+        if self._has_ended():
             return
-        self._has_ended = True
+        took_ns = 0 if self._phase is NEW else now.boot - self._started_ns
+        self._phase = ENDED
         if self._connecting is not None:
             self._context.pool.abandon(self._connecting)
         if not self._response.done:  # otherwise `_on_relayed` has closed the body
             self._request_body.close()
-        context, took_ns = self._context, now.boot - self._started_ns if self._started_ns else 0
+        context = self._context
         context.in_flight -= 1
         observed = None
         if type(self._decision) is Permit and self._decision_id is not None:

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Any
 
 from sidecar.core.decision.gate import Exempt, Permit
+from sidecar.core.decision.outcome import Outcome
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
@@ -18,18 +19,19 @@ from sidecar.core.request.head import Header
 from sidecar.core.rules.routes import UpstreamAddress as Address
 from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 from sidecar.gate.proxy.http1.response_parser import ResponseHead
-from sidecar.gate.proxy.outcome import Outcome
 
 
 class ExchangeEvents(ABC):
     """What the two sides tell their exchange, and ask it. `exchange.py` describes each method."""
 
-    __slots__ = ("sent",)
-
-    def __init__(self) -> None:
-        self.sent = False
+    __slots__ = ()
 
     # For the side of the client.
+
+    @property
+    @abstractmethod
+    def sent(self) -> bool:
+        """Whether the present side of the service has the request."""
 
     @property
     @abstractmethod

@@ -8,6 +8,7 @@ import re
 from dataclasses import dataclass
 from enum import Enum
 
+from sidecar.runtime.config.sink_kinds import SINK_KINDS
 from sidecar.runtime.config.units import show_duration, show_ports, show_size
 
 LEVELS = ("debug", "info", "warning", "error")
@@ -15,7 +16,6 @@ LOOPBACK = ("strict", "standard")
 FRESHNESS = ("clock", "nonce", "both")
 FORWARDED_FOR = ("leave", "append", "replace")
 WHEN_FULL = ("close", "prune")
-SINK_KINDS = ("redis", "http", "otlp", "otlp-traces", "stdout", "log-store")
 HIDEABLE = ("paths", "headers", "reasons")
 AUTO = "auto"  # value of `workers` that is stored as 0: one worker for each available core
 
@@ -60,7 +60,7 @@ WORDS = {
     Unit.FRESHNESS: FRESHNESS,
     Unit.FORWARDED_FOR: FORWARDED_FOR,
     Unit.WHEN_FULL: WHEN_FULL,
-    Unit.SINK_KIND: SINK_KINDS,
+    Unit.SINK_KIND: tuple(SINK_KINDS),
     Unit.HIDEABLE: HIDEABLE,
 }
 

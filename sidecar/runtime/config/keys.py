@@ -7,7 +7,7 @@ import dataclasses
 from collections.abc import Mapping
 from typing import get_args
 
-from sidecar.runtime.config import sections, tls_keys
+from sidecar.runtime.config import sections, sink_kinds, tls_keys
 from sidecar.runtime.config.field import FORWARDED_FOR, FRESHNESS, LOOPBACK, WHEN_FULL, Field, Unit
 from sidecar.runtime.config.roles.console import CONSOLE, CONSOLE_FIELDS
 from sidecar.runtime.config.roles.log_store import LOG_STORE, LOG_STORE_FIELDS
@@ -87,17 +87,14 @@ SINK: tuple[Field, ...] = (
     Field(
         "kind",
         Unit.SINK_KIND,
-        "Type of the sink: `redis` (one stream for each log), `http` (batches in the format of "
-        "OPA decision logs), `otlp` (OpenTelemetry logs over HTTP), `otlp-traces` (one "
-        "OpenTelemetry span for each request), `stdout` or `log-store` (a copy that can be "
-        "verified, in a log store).",
+        f"Type of the sink: {sink_kinds.describe_all()}.",
         required=True,
     ),
     Field(
         "url",
         Unit.TEXT,
         "Address of the receiver: `redis://...` or `rediss://...` for `redis`, "
-        "`http(s)://host/path` for `http`, `otlp`, `otlp-traces` and `log-store`.",
+        f"`http(s)://host/path` for {sink_kinds.names_with('headers')}.",
     ),
     Field(
         "required",
@@ -129,8 +126,7 @@ SINK: tuple[Field, ...] = (
     Field(
         "tokenFile",
         Unit.FILE,
-        "For `http`, `otlp`, `otlp-traces` and `log-store`: file that contains only the bearer "
-        "token.",
+        f"For {sink_kinds.names_with('tokenFile')}: file that contains only the bearer token.",
     ),
     Field("headers", Unit.HEADERS, "For the kinds that use HTTP: further headers of each request."),
     *_TLS,

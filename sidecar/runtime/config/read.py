@@ -386,7 +386,7 @@ def _sidecar(values: Mapping[str, Any]) -> SidecarConfig:
             mirror=values["listen.mirror"],
             authz_http=values.get("listen.authz.http"),
             authz_grpc=values.get("listen.authz.grpc"),
-            records_traceparent=any(sink.kind == "otlp-traces" for sink in values["audit.sinks"]),
+            records_traceparent=any(not sink.copies_log for sink in values["audit.sinks"]),
             tls=tls_keys.read_inbound(values),
             upstream_tls=tls_keys.read_upstream(values),
         ),

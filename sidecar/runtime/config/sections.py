@@ -14,6 +14,7 @@ from typing import Annotated, Literal
 from urllib.parse import urlsplit
 
 from sidecar.runtime.config.credential_files import SecretFile, ServerTls, TlsFiles, UpstreamTls
+from sidecar.runtime.config.sink_kinds import SINK_KINDS, SinkKindName
 
 
 @dataclass(frozen=True, slots=True)
@@ -347,14 +348,14 @@ class Sink:
 
     Attributes:
         name: Short name for metrics, logs and the files that store the position in the log.
-        kind: redis, http (the format of OPA decision logs), otlp, otlp-traces, stdout or log-store.
+        kind: A key of `SINK_KINDS`, which says which of the other attributes it can have.
         url: Where records are sent; None for stdout.
         required: Whether the gate closes while the sink is more than max_lag_ms behind (EG703).
         max_lag_ms: How long a record may wait for a required sink; 0: without limit.
         timeout_ms: Maximum time to wait for a response; then the same records are sent again.
         username: Redis ACL user, or user for Basic authentication, or None.
         password_file: File that contains the password of this user, or None.
-        token_file: File that contains the bearer token (http, otlp, log-store), or None.
+        token_file: File that contains the bearer token, or None.
         ca_file: Certificates to trust for this sink, or None for those of the system.
         cert_file: Client certificate with its chain, or None.
         key_file: Private key of the client certificate, or None if `cert_file` contains it.
@@ -363,7 +364,7 @@ class Sink:
     """
 
     name: str
-    kind: Literal["redis", "http", "otlp", "otlp-traces", "stdout", "log-store"]
+    kind: SinkKindName
     url: str | None = None
     required: bool = False
     max_lag_ms: int = 0
@@ -380,7 +381,7 @@ class Sink:
     @property
     def copies_log(self) -> bool:
         """Whether the receiver gets the records themselves. Spans cannot replace them."""
-        return self.kind != "otlp-traces"
+        return not SINK_KINDS[self.kind].sends_spans
 
     @property
     def secret_file(self) -> SecretFile | None:

@@ -19,29 +19,10 @@ from sidecar.runtime.config.sections import (
     Sink,
     WitnessAddress,
 )
+from sidecar.runtime.config.sink_kinds import EVERY_SINK, SINK_KINDS
 
 _NAME = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}", re.ASCII)  # as core.canonical.Name
 _PLAIN_DURATION = re.compile("[1-9][0-9]*(ms|s|m|h)")
-_HTTP_KEYS = (
-    "url",
-    "username",
-    "passwordFile",
-    "tokenFile",
-    "headers",
-    "caFile",
-    "certFile",
-    "keyFile",
-)
-# The keys that each kind of sink has in addition to `_EVERY_SINK`.
-_SINK_KEYS = {
-    "redis": ("url", "username", "passwordFile", "caFile", "certFile", "keyFile", "maxLen"),
-    "http": _HTTP_KEYS,
-    "otlp": _HTTP_KEYS,
-    "otlp-traces": _HTTP_KEYS,
-    "stdout": (),
-    "log-store": _HTTP_KEYS,
-}
-_EVERY_SINK = ("name", "kind", "required", "maxLag", "timeout")
 _READERS: Mapping[Unit, Callable[[str], object]] = {
     Unit.ADDRESS: units.address,
     Unit.FLAG: units.flag,
@@ -163,7 +144,7 @@ def sink(values: Mapping[str, Any]) -> Sink:
     """Return a sink, given the values of its keys. No file is opened."""
     kind, url = values["kind"], values.get("url")
     for key in values:
-        if key not in (*_EVERY_SINK, *_SINK_KEYS[kind]):
+        if key not in (*EVERY_SINK, *SINK_KINDS[kind].keys):
             raise ValueError(f"{key} has no effect for kind {kind}; remove it")
     if values.get("required") and "maxLag" not in values:
         raise ValueError(

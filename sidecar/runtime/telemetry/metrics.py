@@ -13,6 +13,7 @@ from collections import Counter as Counts
 from collections.abc import Callable, Iterator, Sequence
 
 from sidecar import __version__
+from sidecar.core.decision.outcome import RESULT_OF
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
 from sidecar.core.decision.validations import validate
 from sidecar.core.follower import runtime_integrity
@@ -35,18 +36,6 @@ from sidecar.runtime.telemetry.series import (
 )
 
 NO_REASON = "none"
-# Result of an exchange in the data plane -> label of `epochgate_requests_total`.
-RESULT_OF = {
-    "permit": "ok",
-    "exempt": "exempt",
-    "deny": "denied",
-    "abort": "denied",
-    "cut": "cut",
-    "late": "late",
-    "failed": "upstream_error",
-    "gone": "client_gone",
-    "mirrored": "mirrored",
-}
 # Reasons of group 0 for which the upstream is at fault, not the client.
 _UPSTREAM = (Reason.UPSTREAM_UNREACHABLE, Reason.UPSTREAM_INVALID, Reason.UPSTREAM_TIMEOUT)
 SCOPES = ("global", "service", "instance", "route", "model", "tool", "tenant")  # of halts

@@ -12,6 +12,7 @@ from typing import Final
 
 from sidecar.core.decision.explanation import cause_of, explain_closed_gate
 from sidecar.core.decision.gate import closed_reason
+from sidecar.core.decision.outcome import RESULT_OF
 from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Snapshot, State
 from sidecar.core.follower.delivery.report_writer import DENIED
@@ -31,7 +32,7 @@ from sidecar.runtime.host.clock import Clock
 from sidecar.runtime.telemetry import logs
 from sidecar.runtime.telemetry.diagnosis.diagnosis import Diagnosis
 from sidecar.runtime.telemetry.logs import Log
-from sidecar.runtime.telemetry.metrics import NO_REASON, RESULT_OF, Metrics
+from sidecar.runtime.telemetry.metrics import NO_REASON, Metrics
 
 OK: Final = "ok"
 EMPTY: Final = "empty"
@@ -109,7 +110,7 @@ class Observer:
         """Count a finished request.
 
         Args:
-            outcome: How it ended: a key of `metrics.RESULT_OF`.
+            outcome: How it ended: a key of `outcome.ENDS`.
             reason: Why it ended, or None if the response was relayed completely.
             status: The status that the client got, or 0.
             duration_ns: Time from the decision to the end.

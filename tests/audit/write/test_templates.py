@@ -5,6 +5,7 @@ from dataclasses import replace
 
 import pytest
 
+from sidecar.audit.write import templates
 from sidecar.audit.write.recorder import TEMPLATES_MAX, Recorder
 from sidecar.core import canonical
 from sidecar.core.decision.gate import Denial, Permit
@@ -139,3 +140,8 @@ def test_the_number_of_templates_is_limited(recorder):
             "", "permit", None, builders.now(), dur_ns=1, sent=True, status=200 + number
         )
     assert len(kept(recorder)) == 2 * TEMPLATES_MAX
+
+
+def test_each_field_of_both_records_is_listed_as_fixed_or_varying():
+    assert tuple(templates.DECISION_FIELDS) == record.DecisionRecord.__struct_fields__
+    assert tuple(templates.OUTCOME_FIELDS) == record.OutcomeRecord.__struct_fields__

@@ -5,6 +5,7 @@ from typing import get_args
 
 import pytest
 
+from sidecar.core.decision.outcome import RESULT_OF, Outcome
 from sidecar.core.decision.problem import Problem
 from sidecar.core.decision.snapshot import CLOSED, Hold, HoldKind, Snapshot
 from sidecar.core.follower.events import Conflict, RoundEnded
@@ -12,8 +13,7 @@ from sidecar.core.lease.quorum import PeerId
 from sidecar.core.objects.halt import NO_HALTS, Scope
 from sidecar.core.peers.fault import PeerProblem
 from sidecar.core.reason import Reason
-from sidecar.gate.proxy.outcome import Outcome
-from sidecar.runtime.telemetry.metrics import RESULT_OF, Metrics
+from sidecar.runtime.telemetry.metrics import Metrics
 from sidecar.runtime.telemetry.observer import Observer
 from tests.runtime.telemetry.test_logs import Lines
 from tests.runtime.telemetry.test_metrics import Clock, running, scrape

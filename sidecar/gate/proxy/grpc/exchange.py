@@ -14,6 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from sidecar.core.decision.gate import Denial, Exempt, Permit, drain_deadline, recheck
+from sidecar.core.decision.outcome import RECORDED_OUTCOMES, Outcome
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import Reason
@@ -25,7 +26,7 @@ from sidecar.gate.proxy.exchange import Exchange
 from sidecar.gate.proxy.grpc.request_messages import RequestMessages
 from sidecar.gate.proxy.grpc.timeout import timeout_ns, with_timeout
 from sidecar.gate.proxy.http1.request_parser import ParsedRequest
-from sidecar.gate.proxy.outcome import RECORDED_OUTCOMES, Outcome
+from sidecar.gate.proxy.phase import NEW
 from sidecar.gate.proxy.sides import ServiceSide
 
 FIRST_MESSAGE_WAIT_MS: Final = 100
@@ -67,7 +68,7 @@ class GrpcExchange(Exchange):
     def begin(self) -> None:
         """Decide and forward, as soon as enough of the first message has arrived."""
         now = self._context.clock()
-        if not self._started_ns:
+        if self._phase is NEW:
             self._start_clocks(now)
         if self._end_if_time_is_up(now):
             return
@@ -75,15 +76,13 @@ class GrpcExchange(Exchange):
         if self._read_small_call(now) if self._is_exempt() else self._read_first_model(now):
             self._messages.preread_limit = self._silence_deadline = 0
             super().begin()
-        elif not self._has_ended:
+        elif not self._has_ended():
             self.restart_timeout(now)
 
     def _start_clocks(self, now: Now) -> None:
-        self._started_ns = now.boot
+        super()._start_clocks(now)
         self._silence_deadline = now.boot + FIRST_MESSAGE_WAIT_MS * NS_PER_MS
-        total_ms, left_ns = self._context.timeouts.total_ms, timeout_ns(self._request.head.headers)
-        if total_ms:
-            self._total_deadline = now.boot + total_ms * NS_PER_MS
+        left_ns = timeout_ns(self._request.head.headers)
         if left_ns is not None:
             self._call_deadline = now.boot + left_ns
             if not 0 < self._total_deadline < self._call_deadline:
@@ -155,7 +154,7 @@ class GrpcExchange(Exchange):
                 return
             if messages.undecided is not None:
                 self._decide_message(messages.undecided, now)
-        if not self._has_ended:
+        if not self._has_ended():
             super().request_data(end)
 
     def _send_body(self, payload: bytes, *, done: bool) -> None:
@@ -175,7 +174,7 @@ class GrpcExchange(Exchange):
             self._cut_for_message(Denial(Reason.AUDIT_UNWRITABLE, context.gate.snapshot), None, now)
         else:
             self._permits.append(_MessagePermit(decision, head, decision_id, now))
-            if self._has_ended:  # writing the record has closed the gate
+            if self._has_ended():  # writing the record has closed the gate
                 self._record_outcomes("abort", context.gate.snapshot.closed_reason, 0, now)
                 return
             self._messages.add_decided(found)
@@ -189,7 +188,7 @@ class GrpcExchange(Exchange):
         asyncio.get_running_loop().call_soon(self._client.resume_body)
 
     def _cut_for_message(self, why: Denial, decision_id: str | None, now: Now) -> None:
-        if self._has_ended:
+        if self._has_ended():
             return  # a recorder that fails closes the gate, which has already cut this call
         self._context.observer.on_stream_cut(why.reason)
         self._client.drop_upstream()

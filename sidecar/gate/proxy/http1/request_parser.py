@@ -165,14 +165,24 @@ def find_head(data: bytes, searched: int, limits: Limits) -> tuple[int, int]:
             return start, 0
     if not _BEFORE_A < data[start] < _AFTER_Z:
         raise ProtocolError(Reason.REQUEST_MALFORMED, "request line begins with no method")
-    # `bytes.find` is much faster than `in`, which first tries to convert its operand to a number.
-    coded = data[start] in _BODILESS_INITIALS and data.find(b"hunked") >= 0
+    coded = _may_have_empty_chunked_body(data, start)
     begin = start if coded else max(start, searched - 3)
     last_line = data.find(b"\r\n\r\n", begin, start + limits.head_bytes)
     end = last_line + 4 if last_line >= 0 else 0
     if not end or end - start > min(limits.target_bytes, limits.head_bytes):
         _check_prefix(data[start : end or len(data)], max(0, searched - start - 1), limits)
     return start, _end_of_empty_body(data, start, end, limits) if coded and end else end
+
+
+def _may_have_empty_chunked_body(data: bytes, start: int) -> bool:
+    """Return whether the method may be GET, HEAD or OPTIONS, and `chunked` may follow.
+
+    This only spares other requests the work of `_end_of_empty_body`. The search leaves out the
+    first letter, so that it also finds `Chunked`. With any other spelling, the body is not counted
+    as a part of the head, and the request is refused because its method permits no body.
+    """
+    # `bytes.find` is much faster than `in`, which first tries to convert its operand to a number.
+    return data[start] in _BODILESS_INITIALS and data.find(b"hunked") >= 0
 
 
 def is_no_http(data: bytes) -> bool:

@@ -16,6 +16,7 @@ from typing import Final
 
 from sidecar.core.decision.explanation import explain
 from sidecar.core.decision.gate import Denial
+from sidecar.core.decision.outcome import Outcome
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import Now
 from sidecar.core.reason import Reason
@@ -24,7 +25,6 @@ from sidecar.gate.proxy.context import ProxyContext
 from sidecar.gate.proxy.exchange import Exchange
 from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 from sidecar.gate.proxy.http1.response_parser import SWITCHING, ResponseHead
-from sidecar.gate.proxy.outcome import Outcome
 from sidecar.gate.proxy.websocket.frames import FrameTracker, close_frame
 
 TURN_FRAMES: Final = (
@@ -66,7 +66,7 @@ class WebSocketExchange(Exchange):
         data, client.buffer = self._from_client.feed(client.buffer, TURN_FRAMES)
         if data:
             self._send_body(data, done=False)
-        if not self._has_ended:
+        if not self._has_ended():
             self._check_frames(now)
 
     def on_response_head(self, head: ResponseHead, payload: bytes, *, done: bool) -> None:
@@ -75,9 +75,9 @@ class WebSocketExchange(Exchange):
             super().on_response_head(head, payload, done=done)
             return
         super().on_response_head(head, b"", done=False)
-        if not self._has_ended:
+        if not self._has_ended():
             self.on_response_body(payload, done=False)
-        if not self._has_ended:
+        if not self._has_ended():
             self._client.resume_body()  # for bytes that the client sent before the 101
 
     def on_response_body(self, payload: bytes, *, done: bool) -> None:
