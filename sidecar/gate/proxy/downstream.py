@@ -188,7 +188,9 @@ class DownstreamConnection(ClientSide):
         Raises:
             ProtocolError: The body is malformed, or the client closed its side before the end.
         """
-        received = self.buffer
+        received, upstream = self.buffer, self._upstream
+        if not max_bytes and upstream is not None and upstream.is_http2:
+            max_bytes = self._context.http2_memory.stream_window()  # it may have to wait there
         data = received[:max_bytes] if 0 < max_bytes < len(received) else received
         payload, taken, self.body_done = self._body.feed(data, 0)
         self.buffer = received[taken:] if taken < len(received) else b""

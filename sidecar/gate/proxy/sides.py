@@ -246,6 +246,9 @@ class ServiceSide(ABC):
     def set_paused(self, *, paused: bool) -> None:
         """Slow the response down or go on, depending on how fast the client reads it."""
 
+    def limit_reads(self, max_bytes: Callable[[], int]) -> None:  # noqa: B027
+        """Take at most this much of a response at a time. With HTTP/2, the window does that."""
+
     @abstractmethod
     def pause_response(self) -> None:
         """Pass on nothing of the response until `resume_response` is called."""

@@ -435,6 +435,16 @@ grpc-load:
   drained: ''
   note: No call failed, also with a service that permits only 4 streams, or that ends each connection
     after 200 ms. Client and service of grpcio had a keepalive time of 200 ms.
+stalls:
+  title: grpcio and Go with stalled streams
+  version: 1.86.1 (grpcio)
+  policy: triton
+  permitted: up to 100 large streams on one connection, of which most wait or are not read
+  denied: ''
+  cut: ''
+  recovered: false
+  drained: ''
+  note: ''
 h2spec:
   title: h2spec
   version: 2.2.1

@@ -196,8 +196,10 @@ def check_session(data):
         session.is_paused = bool(choice & 8 and number % 3)
         session.resume()
         streams = session.streams.values()
-        assert session.stream_bytes == sum(one.waiting_bytes + one.memory_bytes for one in streams)
-        assert session.held_bytes >= sum(one.held for one in streams) >= 0
+        of_streams = sum(one.waiting_bytes + one.memory_bytes for one in streams)
+        of_session = session._input_bytes + 80 * len(session.resets)
+        assert session.flow.other_bytes == of_streams + of_session
+        assert session.flow.held_bytes >= sum(one.held for one in streams) >= 0
         assert len(streams) <= 3
         assert budget.used_bytes <= budget.max_bytes
     sent, rest = raw.split_frames(session.take_output())
@@ -208,7 +210,8 @@ def check_session(data):
         if kind == frames.RST_STREAM or (kind <= frames.HEADERS and flags & frames.END_STREAM):
             ended.add(stream_id)
     session.close()
-    assert (budget.used_bytes, budget.promised_bytes, session.streams) == (0, 0, {})
+    assert (budget.used_bytes, budget.promised_bytes, budget.stream_count) == (0, 0, 0)
+    assert session.streams == {}
     return sent
 
 

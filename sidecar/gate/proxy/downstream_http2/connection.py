@@ -158,8 +158,7 @@ class Http2ClientConnection(StreamOwner):
 
     def resume_writing(self) -> None:
         """Send the payload that has waited."""
-        self._session.is_paused = False
-        self._session.resume()
+        self._session.on_writable()
         self.schedule_write()
 
     # Called by the session.
@@ -293,6 +292,9 @@ class Http2ClientConnection(StreamOwner):
         if self._closed_at or transport.is_closing():
             return
         self._write()
+        while session.has_next_round and not transport.is_closing():
+            session.resume()
+            self._write()
         if session.has_failed and transport.get_write_buffer_size():
             self._close()
             self._discard_unread()

@@ -295,6 +295,15 @@ class ClientStream(ClientSide):
             self._stream.add_memory(size - self._counted_bytes)
             self._counted_bytes = size
 
+    def upstream_for(
+        self, address: Address, head: RequestHead, now: Now, *, is_exempt: bool
+    ) -> ServiceSide | None:
+        """Return a side of the service that stays within the memory budget, or None."""
+        upstream = super().upstream_for(address, head, now, is_exempt=is_exempt)
+        if upstream is not None and not upstream.is_http2:
+            upstream.limit_reads(self._context.http2_memory.stream_window)
+        return upstream
+
     def _acquire_http1(self, address: Address, method: bytes, now: Now) -> ServiceSide | None:
         idle = self._owner.idle_upstreams
         for index in range(len(idle) - 1, -1, -1):

@@ -45,13 +45,14 @@ from sidecar.gate.proxy.http2.frames import (
     uint32,
 )
 from sidecar.gate.proxy.http2.hpack import Decoder
-from sidecar.gate.proxy.http2.memory_budget import MemoryBudget
-from sidecar.gate.proxy.http2.stream import NOBODY, STREAM_WINDOW, Listener, Multiplexer, Stream
+from sidecar.gate.proxy.http2.memory_budget import STREAM_WINDOW_MAX, MemoryBudget
+from sidecar.gate.proxy.http2.stream import NOBODY, Listener, Multiplexer, Stream
 from sidecar.runtime.config.sections import Limits
 
 __all__ = ["NOBODY", "Listener", "Owner", "Session", "Stream"]
 
-UNREAD_BYTES_MAX: Final = 1024 * 1024
+UNREAD_BYTES_PER_STREAM: Final = 10 * 1024  # room for a head, for each permitted stream
+ROUND_BYTES: Final = 512 * 1024
 TINY_WINDOW_BYTES: Final = 16
 
 _DRAIN_PING: Final = b"draining"
@@ -88,6 +89,7 @@ class Session(Multiplexer):
         budget: The memory that all sessions of the process share.
 
     Attributes:
+        has_next_round: Whether `resume` has left payload that the windows may permit.
         is_ending: Whether no more streams can begin.
         failure: What the peer did, if that has ended the connection.
         on_evicted: Called when the budget has ended the session, which can happen in a callback of
@@ -105,6 +107,7 @@ class Session(Multiplexer):
         "_decoder",
         "_drain_ticks",
         "_final_id",
+        "_input_bytes",
         "_last_id",
         "_max_streams",
         "_may_resume",
@@ -113,7 +116,9 @@ class Session(Multiplexer):
         "_owner",
         "_peer_streams",
         "_rest",
+        "_unread_bytes_max",
         "failure",
+        "has_next_round",
         "has_settings",
         "is_ending",
         "on_evicted",
@@ -124,6 +129,8 @@ class Session(Multiplexer):
         self._owner = owner
         self._decoder = Decoder(limits, reads_requests=owner is not None)
         self._max_streams = limits.streams
+        self._unread_bytes_max = UNREAD_BYTES_PER_STREAM * max(limits.streams, STREAMS_MIN)
+        self._input_bytes = 0  # the memory of the decoder and of incomplete frames
         self._peer_streams = INT31_MAX
         self._needs_preface = owner is not None
         self._arrived: dict[int, list[bytes]] = {}  # payload of this read, by stream
@@ -134,14 +141,14 @@ class Session(Multiplexer):
         self._data_ends = self._may_resume = False
         self._last_id = self._new_streams = self._drain_ticks = 0
         self._final_id = INT31_MAX  # the last stream that a GOAWAY of ours has accepted
-        self.has_settings = self.is_ending = False
+        self.has_next_round = self.has_settings = self.is_ending = False
         self.failure = ""
         self.on_evicted: Callable[[], None] | None = None
         if owner is None:
             settings = frames.setting(frames.ENABLE_PUSH, 0)
         else:
             settings = frames.setting(frames.MAX_CONCURRENT_STREAMS, limits.streams)
-        settings += frames.setting(frames.INITIAL_WINDOW_SIZE, STREAM_WINDOW)
+        settings += frames.setting(frames.INITIAL_WINDOW_SIZE, self.flow.stream_window)
         settings += frames.setting(frames.MAX_HEADER_LIST_SIZE, self._decoder.list_bytes)
         self.put(SETTINGS, 0, 0, settings)
 
@@ -156,7 +163,7 @@ class Session(Multiplexer):
                 self._pass_payload()
             if self._may_resume:
                 self._use_windows()
-            if self.is_paused and self.unread_bytes > UNREAD_BYTES_MAX:
+            if self.is_paused and self.flow.unread_bytes > self._unread_bytes_max:
                 self._fail(ENHANCE_YOUR_CALM, "the peer sends frames, but reads no answers")
         except SessionError as error:
             self._fail(error.code, error.detail)
@@ -164,8 +171,10 @@ class Session(Multiplexer):
             # A listener has failed, and the rest of this read is lost.
             self._fail(frames.INTERNAL_ERROR, "an internal error")
             raise
-        self.input_bytes = len(self._rest) + len(self._block) + self._decoder.memory_bytes
-        self._settle()
+        input_bytes = len(self._rest) + len(self._block) + self._decoder.memory_bytes
+        self.flow.add_other(input_bytes - self._input_bytes)
+        self._input_bytes = input_bytes
+        self._settle(may_grow=False)
 
     def can_open(self, reserved: int = 0) -> bool:
         """Return whether a request can be sent now, after `reserved` others."""
@@ -179,13 +188,25 @@ class Session(Multiplexer):
             self.is_ending = True
         return self.add(self._last_id, listener, 0)
 
+    def on_writable(self) -> None:
+        """Go on, because the socket has taken all that was written."""
+        self.is_paused = False
+        self.flow.on_all_written()
+        self.resume()
+
     def resume(self) -> int:
-        """Send payload that has waited, and return how much that was."""
-        total = 0
+        """Send payload that has waited, and return how much that was.
+
+        A client gets one round of it, and its user calls again after writing that. So the rest
+        waits in its streams if the socket fills, where a cut can discard it.
+        """
+        total, is_round = 0, self._owner is not None
+        turn = max(ROUND_BYTES // max(len(self.stalled), 1), FRAME_BYTES) if is_round else INT31_MAX
         for stream in list(self.stalled.values()):
-            if self.is_paused or self.send_window <= 0:
+            if self.is_paused or self.send_window <= 0 or (is_round and total >= ROUND_BYTES):
                 break
-            total += stream.resume()
+            total += stream.resume(turn)
+        self.has_next_round = is_round and total >= turn and len(self.stalled) > 0
         return total
 
     def go_away(self, *, at_once: bool = False) -> None:
@@ -211,12 +232,13 @@ class Session(Multiplexer):
             self._drain_ticks -= 1
             if not self._drain_ticks:
                 self.go_away(at_once=True)
-        self.recent_bytes = 0
-        self._settle()
+        self.flow.on_tick()
+        self._settle(may_grow=True)
 
     def close(self, code: int = frames.CANCEL) -> None:
         """End all streams and give back the memory, because the connection has ended."""
-        self._leave_budget()
+        self.has_failed = True
+        self.flow.close()
         self._rest = self._block = b""
         self._arrived = {}
         self._end_streams_after(0, code)
@@ -292,9 +314,7 @@ class Session(Multiplexer):
 
     def _on_payload(self, stream_id: int, payload: bytes, padding: int, *, end: bool) -> None:
         size = len(payload)
-        self.receive_window -= size + padding
-        self.recent_bytes += size
-        if self.receive_window < 0:
+        if not self.flow.on_received(size + padding):
             raise SessionError(FLOW_CONTROL_ERROR, "the peer has sent more than its window")
         stream = self.streams.get(stream_id)
         if stream is None:
@@ -304,13 +324,14 @@ class Session(Multiplexer):
                 self.put_reset(stream_id, STREAM_CLOSED)
         elif stream.has_received_all:
             self._reset(stream, STREAM_CLOSED)
-        elif stream.held + stream.consumed + size + padding > STREAM_WINDOW:
+        elif stream.held + stream.consumed + size + padding > STREAM_WINDOW_MAX:
+            # Payload that was sent before the peer learnt of a smaller window is no fault.
             self._reset(stream, FLOW_CONTROL_ERROR)
         elif not stream.has_head or 0 <= stream.length_left < size:
             self._reset(stream, PROTOCOL_ERROR)
         else:
             stream.held += size + padding
-            self.held_bytes += size + padding
+            self.flow.add_held(size + padding)
             if padding:
                 stream.consume(padding)
             if stream.length_left > 0:

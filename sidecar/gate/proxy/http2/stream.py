@@ -2,9 +2,8 @@
 
 * Payload that cannot be sent yet waits in its stream, where a reset discards it. Only complete
   frames wait in the connection, and only until its user takes them.
-* A stream's window opens when the listener calls `consume`. The connection's window opens as soon
-  as payload arrives, so that a stalled stream does not stop the others. That ends when the
-  connection holds `HELD_BYTES_MAX`, or when the memory budget is short.
+* A stream's window opens when the listener calls `consume`. `flow_control.py` has the rules.
+* Streams whose payload waits take turns.
 * Calls for a stream that has ended do nothing.
 
 Source: RFC 9113 sections 5 and 6.9.
@@ -15,6 +14,7 @@ from typing import Final, final
 from sidecar.gate.proxy.http2.compiler_options import mypyc_attr
 from sidecar.gate.proxy.http2.fields import Head
 from sidecar.gate.proxy.http2.flood_limits import FloodLimits
+from sidecar.gate.proxy.http2.flow_control import FlowControl
 from sidecar.gate.proxy.http2.frames import (
     CONTINUATION,
     DATA,
@@ -24,17 +24,17 @@ from sidecar.gate.proxy.http2.frames import (
     FRAME_BYTES,
     FRAME_HEADER_BYTES,
     HEADERS,
+    INITIAL_WINDOW_SIZE,
     RST_STREAM,
+    SETTINGS,
     WINDOW_UPDATE,
     frame_header,
+    setting,
     uint32,
 )
 from sidecar.gate.proxy.http2.hpack import EMPTY_TABLE, encode
 from sidecar.gate.proxy.http2.memory_budget import Holder, MemoryBudget
 
-STREAM_WINDOW: Final = 512 * 1024
-SESSION_WINDOW: Final = 1024 * 1024
-HELD_BYTES_MAX: Final = 8 * 1024 * 1024
 HEAD_METHOD: Final = encode(b":method", b"HEAD")
 
 _SMALL_PIECE_BYTES: Final = 1024  # such pieces are joined, because each one costs an object
@@ -148,7 +148,7 @@ class Stream:
         waiting, session = self.waiting, self.session
         sent = 0
         if waiting is None:
-            sent = self._put_data(data, 0, end=end)
+            sent = self._put_data(data, 0, len(data), end=end)
             if sent == len(data):
                 if end:
                     self._on_sent_all()
@@ -170,13 +170,13 @@ class Stream:
         else:
             self.trailers = block
             self.memory_bytes += len(block)
-            self.session.stream_bytes += len(block)
+            self.session.flow.add_other(len(block))
 
     def add_memory(self, size: int) -> None:
         """Count more memory for this stream, or less if `size` is negative, until it ends."""
         if self.id in self.session.streams:
             self.memory_bytes += size
-            self.session.stream_bytes += size
+            self.session.flow.add_other(size)
             self.session.update_budget()
 
     def discard_waiting(self) -> None:
@@ -194,12 +194,17 @@ class Stream:
         if size <= 0:
             return
         self.held -= size
-        if not self.has_received_all:
-            self.consumed += size
-            if self.consumed >= STREAM_WINDOW // 2:
-                self.session.put(WINDOW_UPDATE, 0, self.id, uint32(self.consumed))
-                self.consumed = 0
-        self.session.release(size)
+        self.consumed += size
+        self.open_window()
+        self.session.flow.add_held(-size)
+        if size >= _SMALL_PIECE_BYTES:
+            self.session.update_budget()
+
+    def open_window(self) -> None:
+        """Tell the peer what was consumed, if that is half of its window."""
+        if 2 * self.consumed >= self.session.flow.stream_window and not self.has_received_all:
+            self.session.put(WINDOW_UPDATE, 0, self.id, uint32(self.consumed))
+            self.consumed = 0
 
     def close(self, code: int) -> None:
         """Stop listening, and reset the stream unless both sides have ended."""
@@ -209,22 +214,23 @@ class Stream:
             self.session.remove(self)
         self.consume(self.held)
 
-    def resume(self) -> int:
-        """Send what waits, as far as the windows permit, and return how much that was."""
+    def resume(self, max_bytes: int) -> int:
+        """Send up to `max_bytes` of what waits, as the windows permit, and return how much."""
         if self.waiting is None or self.send_window <= 0 or not self.listener.may_send(self):
             return 0
-        total = self._put_waiting()
+        total = self._put_waiting(max_bytes)
         if total:
             self.listener.on_sent(self, total)
         return total
 
-    def _put_waiting(self) -> int:
+    def _put_waiting(self, max_bytes: int) -> int:
         waiting, stalled = self.waiting, self.session.stalled
         if waiting is None:  # the listener has discarded it
             return 0
         total = 0
         while waiting:
-            sent = self._put_data(waiting[0], self._offset, end=self.ends and len(waiting) == 1)
+            is_last = self.ends and len(waiting) == 1
+            sent = self._put_data(waiting[0], self._offset, max_bytes - total, end=is_last)
             total += sent
             self._offset += sent
             if self._offset < len(waiting[0]):
@@ -245,9 +251,10 @@ class Stream:
             self._on_sent_all()
         return total
 
-    def _put_data(self, data: bytes, start: int, *, end: bool) -> int:
+    def _put_data(self, data: bytes, start: int, max_bytes: int, *, end: bool) -> int:
         session = self.session
         window = 0 if session.is_paused else min(self.send_window, session.send_window)
+        window = min(window, max_bytes)
         size = min(len(data) - start, max(window, 0))
         stop = start + size
         flags = END_STREAM if end and stop == len(data) else 0
@@ -266,7 +273,7 @@ class Stream:
 
     def _add_waiting(self, size: int) -> None:
         self.waiting_bytes += size
-        self.session.stream_bytes += size
+        self.session.flow.add_other(size)
         self.session.update_budget()
 
     def _on_sent_all(self) -> None:
@@ -284,54 +291,38 @@ class Multiplexer(Holder):
         stalled: The streams whose payload waits.
         is_paused: Whether the socket is full, so that payload has to wait in its stream.
         has_failed: Whether the connection has ended, or must be closed after its output.
-        held_bytes: Payload that was received, but not consumed.
-        stream_bytes: Payload that waits, and the memory of the streams themselves.
-        input_bytes: The memory of the decoder and of incomplete frames.
-        unread_bytes: Frames that were made although the socket was full.
-        recent_bytes: Payload that has arrived since the last tick.
+        flow: Counts the memory, and chooses the windows of the peer.
     """
 
     __slots__ = (
-        "_budget",
         "_output",
-        "_promised_bytes",
         "_resets_max",
         "_table_update",
-        "_taken_bytes",
         "first_send_window",
         "floods",
+        "flow",
         "frame_bytes",
         "has_failed",
-        "held_bytes",
-        "input_bytes",
         "is_paused",
-        "receive_window",
-        "recent_bytes",
         "resets",
         "send_window",
         "stalled",
-        "stream_bytes",
         "streams",
-        "unread_bytes",
     )
 
     def __init__(self, max_streams: int, budget: MemoryBudget, first_output: bytes) -> None:
         super().__init__()
-        self._budget = budget
+        self.flow = FlowControl(self, budget)
         self._output: list[bytes | memoryview] = [first_output]
         self._table_update = EMPTY_TABLE  # then no setting of the peer affects our blocks
         self._resets_max = 256 + 2 * max_streams
-        self._promised_bytes = self._taken_bytes = 0
         self.floods = FloodLimits(max_streams)
         self.streams: dict[int, Stream] = {}
         self.stalled: dict[int, Stream] = {}
         self.resets: dict[int, None] = {}  # streams that we have reset; the peer may not know yet
-        self.send_window = self.first_send_window = self.receive_window = FIRST_WINDOW
+        self.send_window = self.first_send_window = FIRST_WINDOW
         self.frame_bytes = FRAME_BYTES
-        self.held_bytes = self.stream_bytes = self.input_bytes = 0
-        self.unread_bytes = self.recent_bytes = 0
         self.is_paused = self.has_failed = False
-        budget.holders[self] = None
 
     @property
     def has_output(self) -> bool:
@@ -345,8 +336,7 @@ class Multiplexer(Holder):
         output = b"".join(self._output)
         self._output = []
         if not self.is_paused:
-            # If this write fills the socket, the rest of it stays in memory.
-            self._taken_bytes = len(output)
+            self.flow.on_write(len(output))
             if len(output) > FIRST_WINDOW:
                 self.update_budget()
         return output
@@ -359,7 +349,7 @@ class Multiplexer(Holder):
         self._output.append(frame_header(size << 8 | kind, flags, stream_id))
         self._output.append(payload)
         if self.is_paused:
-            self.unread_bytes += FRAME_HEADER_BYTES + size
+            self.flow.on_unread_frame(FRAME_HEADER_BYTES + size)
         if kind <= RST_STREAM:
             self.floods.on_frame_sent(size)
 
@@ -376,14 +366,16 @@ class Multiplexer(Holder):
     def put_reset(self, stream_id: int, code: int) -> None:
         """Add RST_STREAM to the output, and ignore what still arrives for the stream."""
         self.put(RST_STREAM, 0, stream_id, uint32(code))
+        count = len(self.resets)
         self.resets[stream_id] = None
         if len(self.resets) > self._resets_max:
             del self.resets[next(iter(self.resets))]
+        self.flow.add_other(_RESET_ENTRY_BYTES * (len(self.resets) - count))
 
     def add(self, stream_id: int, listener: Listener, memory_bytes: int) -> Stream:
         """Return a new stream."""
         stream = self.streams[stream_id] = Stream(self, stream_id, listener, memory_bytes)
-        self.stream_bytes += memory_bytes
+        self.flow.add_other(memory_bytes)
         return stream
 
     def remove(self, stream: Stream) -> None:
@@ -391,50 +383,23 @@ class Multiplexer(Holder):
         stream.has_sent_all = stream.has_received_all = True
         stream.discard_waiting()
         if self.streams.pop(stream.id, None) is not None:
-            self.stream_bytes -= stream.memory_bytes
-
-    def release(self, size: int) -> None:
-        """Note that payload is no longer held."""
-        self.held_bytes -= size
-        if size >= _SMALL_PIECE_BYTES or self.receive_window <= FIRST_WINDOW // 2:
-            self.update_budget()
-            self.open_window()
-
-    def open_window(self) -> None:
-        """Open the window of the connection, if the peer has used half of what it may send."""
-        if self._budget.is_short():
-            wanted = FIRST_WINDOW - self.held_bytes
-        else:
-            # A large window is a promise, so it goes only to a peer that needs it.
-            is_busy = self.recent_bytes > FIRST_WINDOW // 2
-            is_large = is_busy and self._budget.can_promise(SESSION_WINDOW - self._promised_bytes)
-            wanted = SESSION_WINDOW if is_large else FIRST_WINDOW
-            wanted = min(wanted, HELD_BYTES_MAX - self.held_bytes)
-        if wanted > 2 * self.receive_window:
-            self.put(WINDOW_UPDATE, 0, 0, uint32(wanted - self.receive_window))
-            self.receive_window = wanted
-            self.update_budget()
+            self.flow.add_other(-stream.memory_bytes)
 
     def update_budget(self) -> None:
-        """Tell the budget what the connection holds, and what it has promised to take."""
-        size = promised = 0
-        if not self.has_failed:
-            size = self.held_bytes + self.stream_bytes + self.input_bytes
-            size += self._taken_bytes + self.unread_bytes + _RESET_ENTRY_BYTES * len(self.resets)
-            promised = max(self.receive_window - FIRST_WINDOW, 0)
-        self._budget.promised_bytes += promised - self._promised_bytes
-        self._promised_bytes = promised
-        self._budget.charge(self, size)
+        """Tell the budget what the connection holds."""
+        self.flow.charge(len(self.streams))
 
-    def _settle(self) -> None:
-        """Bring the budget and the window up to date after an event."""
+    def _settle(self, *, may_grow: bool) -> None:
+        """Bring the budget and the windows up to date after an event."""
+        flow = self.flow
         if not self.is_paused:
-            self._taken_bytes = self.unread_bytes = 0
+            flow.on_all_written()
         self.update_budget()
-        self.open_window()
-        self._budget.enforce()
-
-    def _leave_budget(self) -> None:
-        self.has_failed = True
-        self.update_budget()
-        self._budget.holders.pop(self, None)
+        if flow.resize_streams(may_grow=may_grow):
+            self.put(SETTINGS, 0, 0, setting(INITIAL_WINDOW_SIZE, flow.stream_window))
+            for stream in self.streams.values():
+                stream.open_window()
+        increment = flow.open_connection()
+        if increment:
+            self.put(WINDOW_UPDATE, 0, 0, uint32(increment))
+        flow.enforce_budget()

@@ -16,6 +16,7 @@
 
 import asyncio
 import select
+from collections.abc import Callable
 from typing import Any, Final, Protocol, cast
 
 from sidecar.core.decision.gate import Exempt, Permit
@@ -29,6 +30,7 @@ from sidecar.gate.proxy.http1.response_reader import ResponseReader
 from sidecar.gate.proxy.sides import ExchangeEvents, Owner, ServiceSide
 from sidecar.gate.proxy.upstream import failures
 from sidecar.gate.proxy.upstream.keep_alive import KeepAlive
+from sidecar.gate.proxy.upstream.limited_reads import LimitedReads
 from sidecar.runtime.host.clock import Clock
 
 # On an idle connection. macOS has no POLLRDHUP, and reports the end of the stream as POLLIN.
@@ -72,6 +74,7 @@ class UpstreamConnection(ServiceSide):
         "_busy",
         "_exchange",
         "_has_body",
+        "_has_limited_reads",
         "_idle_since",
         "_is_chunked",
         "_is_counted",
@@ -102,7 +105,7 @@ class UpstreamConnection(ServiceSide):
         self._prepared = b""
         self._has_body = self._is_chunked = False  # of the request
         self._busy = False
-        self._is_counted = False
+        self._is_counted = self._has_limited_reads = False
         self._is_delivering = False  # whether the pool keeps it after `close`
         self._response_paused = False
         self._socket: Any = None
@@ -274,6 +277,15 @@ class UpstreamConnection(ServiceSide):
         if self._is_counted:
             self.abort()
             self._uncount()
+
+    def limit_reads(self, max_bytes: Callable[[], int]) -> None:
+        """Read at most this much at a time from now on. No request may be running."""
+        if not (self._has_limited_reads or self._transport.is_closing()):
+            self._has_limited_reads = True
+            LimitedReads(self._reading_transport(), max_bytes)
+
+    def _reading_transport(self) -> asyncio.Transport:
+        return self._transport
 
     def pause_response(self) -> None:
         """Stop reading the response until `resume_response` is called."""

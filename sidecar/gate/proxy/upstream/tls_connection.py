@@ -8,6 +8,7 @@ A response that ends with the connection is complete only after close_notify.
 Source: RFC 9112 section 9.8; RFC 8446 section 4.6.1.
 """
 
+import asyncio
 import select
 from collections.abc import Callable
 from typing import Any
@@ -96,6 +97,11 @@ class TlsUpstreamConnection(UpstreamConnection):
 
     def _has_begun_request(self) -> bool:
         return self._wire is not None and self._wire.written_bytes > self._request_position
+
+    def _reading_transport(self) -> asyncio.Transport:
+        assert self._wire is not None
+        assert self._wire.transport is not None
+        return self._wire.transport
 
     # Called by the wire.
 

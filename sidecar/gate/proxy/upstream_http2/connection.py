@@ -247,8 +247,7 @@ class Http2Connection(Carrier):
             for side in heads:
                 side.report_late_head(now)
         if session.is_paused and not wire.is_full and not wire.is_closed:
-            session.is_paused = False
-            session.resume()
+            session.on_writable()
             self._deliver()
             self.schedule_write()
 

@@ -120,7 +120,7 @@ class Peer(asyncio.Protocol):
             self.transport.write(self.h2.data_to_send())
 
     def send_data(self, stream_id, data, *, end):
-        while data and (size := min(self.h2.local_flow_control_window(stream_id), 16384)):
+        while data and (size := min(self.h2.local_flow_control_window(stream_id), 16384)) > 0:
             self.h2.send_data(stream_id, bytes(data[:size]))
             data = data[size:]
         if data:

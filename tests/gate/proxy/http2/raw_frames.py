@@ -150,7 +150,7 @@ class Side(Owner):
     def upload(self, stream_id, size):
         """Send as much of `size` as the window of the connection permits, and return that."""
         left = size
-        while (step := min(left, self.session.receive_window, 16 * KIB)) and self.is_alive:
+        while (step := min(left, self.session.flow.connection_window, 16 * KIB)) and self.is_alive:
             self.send(data(stream_id, bytes(step)))
             left -= step
         return size - left

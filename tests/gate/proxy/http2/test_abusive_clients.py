@@ -6,7 +6,9 @@ from sidecar.core.reason import Reason
 from sidecar.gate.proxy.http2 import frames
 from tests.gate.proxy.http2 import raw_frames as raw
 from tests.gate.proxy.http2.peers import over, running_http2
-from tests.gate.proxy.http2.raw_frames import KIB, MIB
+from tests.gate.proxy.http2.raw_frames import MIB
+from tests.gate.proxy.tls.secured import Files
+from tests.gate.proxy.upstream.test_tls_connection import both_sides
 
 REQUEST = raw.literals(raw.request_fields(path=b"/large"))
 OPEN_WINDOWS = raw.settings(frames.INITIAL_WINDOW_SIZE, 1 << 30) + raw.window_update(0, 1 << 30)
@@ -37,16 +39,18 @@ async def test_a_client_learns_why_it_is_closed_and_is_counted(sent, code, reaso
         assert (await over(world, honest.request())).body == b"ok"
 
 
-async def test_responses_that_wait_for_a_window_count_for_the_budget():
-    async with running_http2(service=False, stream_memory_bytes=64 * KIB) as (world, _):
+@pytest.mark.parametrize("has_tls", [False, True])
+async def test_a_service_with_http1_waits_if_its_responses_fill_the_budget(has_tls, tmp_path):
+    tls = both_sides(Files(tmp_path)) if has_tls else {}
+    async with running_http2(service=False, stream_memory_bytes=4 * MIB, **tls) as (world, client):
         world.service.answer = large
-        budget, client = world.server._context.http2_memory, await world.connect()
-        client.send(raw.START + raw.settings(frames.INITIAL_WINDOW_SIZE, 0) + requests(4))
-        await world.until(lambda: world.observer.malformed_requests)
-        assert budget.call_soon is not None
-        assert raw.codes(raw.split_frames(await client.ended())[0], frames.GOAWAY) == [
-            frames.ENHANCE_YOUR_CALM
-        ]
+        client.gives_window = False
+        streams = [client.request("/large") for _ in range(40)]
+        await world.until(lambda: all(one.body or one.is_over for one in streams))
+        client.h2.increment_flow_control_window(32 * MIB, streams[-1].id)
+        client.flush()
+        assert len((await over(world, streams[-1])).body) == 16 * MIB
+        assert (client.is_closed, world.observer.malformed_requests) == (False, [])
 
 
 async def test_what_an_ended_client_has_not_read_is_discarded():

@@ -141,4 +141,5 @@ def test_all_bodies_arrive_unchanged_and_all_streams_end(seed, is_client):
         assert got == talk.sent_by_them[number]
         assert talk.got_by_them[number] == talk.sent_by_us[number]
     session = talk.ours.session
-    assert (session.streams, session.held_bytes, session.stream_bytes) == ({}, 0, 0)
+    assert (session.streams, session.flow.held_bytes) == ({}, 0)
+    assert session.flow.other_bytes < 64 * 1024  # only the decoder and the list of resets

@@ -6,9 +6,9 @@ import tracemalloc
 import pytest
 
 from sidecar.gate.proxy.http2 import frames
+from sidecar.gate.proxy.http2.flow_control import CONNECTION_WINDOW_MAX
 from sidecar.gate.proxy.http2.frames import FIRST_WINDOW
-from sidecar.gate.proxy.http2.memory_budget import MemoryBudget
-from sidecar.gate.proxy.http2.stream import SESSION_WINDOW, STREAM_WINDOW
+from sidecar.gate.proxy.http2.memory_budget import STREAM_WINDOW_MAX, MemoryBudget
 from tests.gate.proxy.http2.raw_frames import (
     KIB,
     MIB,
@@ -25,9 +25,10 @@ pytestmark = pytest.mark.compiled
 
 
 def hold_payload(side):
-    for number in range(1, 20, 2):
+    """Ignore that the windows of the streams become smaller."""
+    for number in range(1, 4, 2):
         side.send(headers(number))
-        side.upload(number, STREAM_WINDOW)
+        side.upload(number, STREAM_WINDOW_MAX)
 
 
 def hold_a_block(side):
@@ -70,16 +71,18 @@ def test_the_largest_sessions_are_ended_and_an_honest_one_is_served(hold):
     assert (budget.used_bytes, budget.promised_bytes, budget.holders) == (0, 0, {})
 
 
-def test_senders_wait_while_the_budget_is_short_and_go_on_afterwards():
-    budget = MemoryBudget(8 * MIB)
-    sides = [Side(budget=budget) for _ in range(20)]
-    for side in sides:
-        hold_payload(side)
-    assert all(side.is_alive for side in sides)
-    assert sides[-1].upload(19, 1) == 0
-    sides[0].session.close()
-    sides[-1].session.on_tick()
-    assert sides[-1].upload(19, 1) == 1
+def test_the_windows_shrink_at_once_and_grow_again_at_a_tick():
+    budget = MemoryBudget(4 * MIB)
+    first, second = Side(budget=budget), Side(budget=budget)
+    first.send(*(headers(number) for number in range(1, 100, 2)))
+    for number in range(1, 10, 2):
+        first.upload(number, STREAM_WINDOW_MAX)
+    smaller = (frames.SETTINGS, 0, 0, frames.setting(frames.INITIAL_WINDOW_SIZE, 16 * KIB))
+    assert second.send(headers(1)) == [smaller]
+    first.session.close()
+    assert second.send(headers(3)) == []
+    second.session.on_tick()
+    assert second.output()[0][3] == frames.setting(frames.INITIAL_WINDOW_SIZE, STREAM_WINDOW_MAX)
 
 
 def test_only_as_many_large_windows_are_promised_as_fit_into_the_budget():
@@ -88,10 +91,10 @@ def test_only_as_many_large_windows_are_promised_as_fit_into_the_budget():
     for side in sides:
         side.send(headers(1))
         side.upload(1, 48 * KIB)
-    windows = [side.session.receive_window for side in sides]
-    assert windows[0] > SESSION_WINDOW // 2
+    windows = [side.session.flow.connection_window for side in sides]
+    assert windows[0] > CONNECTION_WINDOW_MAX // 2
     assert windows[-1] <= FIRST_WINDOW
-    assert sum(windows) < 5 * MIB
+    assert sum(windows) < 3 * MIB
 
 
 def test_payload_that_begins_to_wait_is_enforced_after_the_callback():

@@ -4,7 +4,8 @@ import pytest
 
 from sidecar.gate.proxy.http2 import frames
 from sidecar.gate.proxy.http2.frames import DATA, END_STREAM, HEADERS, RST_STREAM, WINDOW_UPDATE
-from sidecar.gate.proxy.http2.stream import HELD_BYTES_MAX, STREAM_WINDOW
+from sidecar.gate.proxy.http2.memory_budget import STREAM_WINDOW_MAX as STREAM_WINDOW
+from sidecar.gate.proxy.http2.session import ROUND_BYTES
 from tests.gate.proxy.http2.raw_frames import (
     MIB,
     OK,
@@ -76,8 +77,7 @@ def test_payload_waits_while_the_socket_is_full():
     side.session.is_paused = True
     assert side.streams[1].send_data(b"abc", end=True) == 0
     assert not side.session.has_output
-    side.session.is_paused = False
-    side.session.resume()
+    side.session.on_writable()
     assert side.output() == [(DATA, END_STREAM, 1, b"abc")]
 
 
@@ -101,11 +101,37 @@ def test_the_window_of_a_stream_opens_only_for_consumed_payload():
     assert codes(sent, RST_STREAM) == [frames.FLOW_CONTROL_ERROR]
 
 
-def test_a_connection_holds_a_limited_amount_and_gets_back_what_a_closed_stream_held():
+def test_a_closed_stream_gives_back_what_it_held_once():
     side = Side()
-    side.send(*(headers(2 * n + 1) for n in range(20)))
-    assert sum(side.upload(number, STREAM_WINDOW) for number in side.streams) <= HELD_BYTES_MAX
-    assert side.session.receive_window == 0
+    side.send(headers(1), headers(3))
+    assert side.upload(1, STREAM_WINDOW) + side.upload(3, 100) == side.session.flow.held_bytes
     side.streams[1].close(frames.CANCEL)
     side.streams[1].consume(STREAM_WINDOW)  # a late call must not count twice
-    assert side.upload(39, MIB) == STREAM_WINDOW
+    assert side.session.flow.held_bytes == 100
+
+
+def test_payload_that_waited_for_the_socket_becomes_frames_in_rounds():
+    side = Side()
+    side.send(settings(frames.INITIAL_WINDOW_SIZE, MIB), window_update(0, 99 * MIB))
+    side.send(*(headers(2 * n + 1) for n in range(64)))
+    side.session.is_paused = True
+    for stream in side.streams.values():
+        stream.send_data(bytes(MIB // 8), end=True)
+    side.session.on_writable()
+    rounds = [side.output()]
+    while side.session.has_next_round:
+        side.session.resume()
+        rounds.append(side.output())
+    assert max(sum(len(one[3]) for one in sent) for sent in rounds) == ROUND_BYTES
+    assert {one[2] for one in rounds[0] + rounds[1]} == set(side.streams)
+    assert side.session.stalled == {}
+
+
+def test_heads_that_the_client_has_read_do_not_count_as_unread():
+    side = Side()
+    for number in range(1, 2000, 2):  # the socket is full whenever a request arrives
+        side.session.is_paused = True
+        side.send(headers(number, end=True))
+        side.streams[number].send_head(OK + bytes(3000), end=True)
+        side.session.on_writable()
+    assert side.is_alive

@@ -4,7 +4,7 @@ from functools import partial
 
 from tests.system.clients.callers import DEVELOPMENT
 from tests.system.clients.entry import Entry
-from tests.system.clients.http2 import clients, load, ml_server, proxies
+from tests.system.clients.http2 import clients, load, ml_server, proxies, stalls
 from tests.system.clients.http2.rows import POLICY, row_of
 from tests.system.clients.http2.scenario import MUTUAL_TLS, PLAIN, TLS, go_through, new_stage
 from tests.system.clients.http2.service import running_service
@@ -46,4 +46,5 @@ ENTRIES = (
     _entry("haproxy-http2", proxies.haproxy, clients.GO),
     _entry("nginx-http2", proxies.nginx, clients.GO),
     _entry("grpc-load", load.run, clients.GO),
+    _entry("stalls", stalls.run, stalls.STALLS),
 )  # fmt: skip
