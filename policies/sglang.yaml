@@ -187,8 +187,14 @@ spec:
         - /sglang.runtime.v1.SglangService/ListModels
         - /sglang.runtime.v1.SglangService/Tokenize
         - /sglang.runtime.v1.SglangService/Detokenize
-        - /grpc.health.v1.Health/Watch
       runs: nothing
+    # This stream is silent while the health of the server does not change.
+    - name: permit-grpc-health-watch
+      action: permit
+      methods: [POST]
+      paths: [/grpc.health.v1.Health/Watch]
+      runs: nothing
+      streamTimeout: 24h
     # These health checks can generate a token, so the route table does not exempt them.
     - name: permit-grpc-probe
       action: permit

@@ -42,8 +42,14 @@ spec:
       paths:
         - /tensorflow.serving.PredictionService/GetModelMetadata
         - /tensorflow.serving.ModelService/GetModelStatus
-        - /grpc.health.v1.Health/Watch
       runs: nothing
+    # This stream is silent while the health of the server does not change.
+    - name: permit-grpc-health-watch
+      action: permit
+      methods: [POST]
+      paths: [/grpc.health.v1.Health/Watch]
+      runs: nothing
+      streamTimeout: 24h
   model:
     maxBytes: 64KiB
     sources:

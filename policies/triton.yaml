@@ -109,8 +109,14 @@ spec:
         - /inference.GRPCInferenceService/ModelReady
         - /inference.GRPCInferenceService/ModelConfig
         - /inference.GRPCInferenceService/ModelStatistics
-        - /grpc.health.v1.Health/Watch
       runs: nothing
+    # This stream is silent while the health of the server does not change.
+    - name: permit-grpc-health-watch
+      action: permit
+      methods: [POST]
+      paths: [/grpc.health.v1.Health/Watch]
+      runs: nothing
+      streamTimeout: 24h
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}
   model:

@@ -163,8 +163,14 @@ spec:
         - /vllm.Control/GetModelInfo
         - /vllm.grpc.engine.VllmEngine/GetModelInfo
         - /vllm.grpc.engine.VllmEngine/GetTokenizer
-        - /grpc.health.v1.Health/Watch
       runs: nothing
+    # This stream is silent while the health of the server does not change.
+    - name: permit-grpc-health-watch
+      action: permit
+      methods: [POST]
+      paths: [/grpc.health.v1.Health/Watch]
+      runs: nothing
+      streamTimeout: 24h
   # The agent comes from a header of the trusted proxy, and is empty if it sent none.
   auditAnnotations:
     - {key: agent, valueExpression: request.agent}

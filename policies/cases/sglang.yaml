@@ -22,6 +22,7 @@ spec:
 
     # gRPC.
     - {name: gRPC inference, given: {request: {grpc: {method: /sglang.api.v1.SglangService/Generate}}}, expect: {decision: permit, rule: permit-grpc-inference, route: grpc}}
+    - {name: a watch of the health during a halt, given: {request: {grpc: {method: /grpc.health.v1.Health/Watch}}, halts: ["model:big"]}, expect: {decision: permit, rule: permit-grpc-health-watch}}
     - {name: gRPC inference without a lease, given: {request: {grpc: {method: /sglang.api.v1.SglangService/Generate}}, lease: none}, expect: {decision: deny, reason: EG905}}
     - {name: gRPC health without a lease, given: {request: {grpc: {method: /grpc.health.v1.Health/Check}}, lease: none}, expect: {decision: exempt}}
     - {name: gRPC administration, given: {request: {grpc: {method: /sglang.api.v1.SglangService/UpdateWeightsFromDisk}}}, expect: {decision: deny, rule: deny-grpc-administration}}

@@ -33,6 +33,8 @@ class Reason(Enum):
     UPGRADE_UNSUPPORTED = ("EG011", "upgrade-unsupported", "Upgrade is not supported", 501, False)
     CONNECTION_LIMIT = ("EG012", "connection-limit", "Too many connections", 503, True)
     ANSWER_UNREAD = ("EG013", "answer-unread", "Client does not read the response", 408, False)
+    CERTIFICATE_ENDED = (
+        "EG014", "certificate-ended", "Client certificate is no longer trusted", 403, False)
     UPSTREAM_UNREACHABLE = ("EG020", "upstream-unreachable", "Upstream is unreachable", 502, True)
     UPSTREAM_INVALID = ("EG021", "upstream-invalid", "Upstream sent an invalid response", 502, True)
     UPSTREAM_TIMEOUT = ("EG022", "upstream-timeout", "Upstream did not respond in time", 504, True)

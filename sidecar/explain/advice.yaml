@@ -71,7 +71,7 @@ EG012:
     The number of client connections has reached the limit `limits.connections`. All connections
     were in use, so the sidecar could not close an idle connection to make room. The metric of
     refusals also uses this code for an HTTP/2 connection that was closed for a flood of frames, or
-    for `limits.streamMemory`.
+    for `limits.streamMemory`, and for a stream beyond `limits.streams`.
   check: >-
     Look at the metric `epochgate_downstream_connections`. Check whether clients open a new
     connection for each request. The log level `debug` shows why an HTTP/2 connection was closed.
@@ -82,6 +82,15 @@ EG013:
     received only a part of the response. `limits.progress` and `timeouts.unread` set the minimum
     speed.
   check: Look for clients that stop reading. If a client pauses on purpose, raise `timeouts.unread`.
+
+EG014:
+  means: >-
+    The certificate of the client expired during the request, or its CA was removed from
+    `tls.clientCaFile`. The sidecar cut the request and reset the connection, so the client may
+    not see this reason.
+  check: >-
+    The log line `tls_failed` has the address of the client and the cause. Renew the certificate of
+    the client, or add its CA again.
 
 EG020:
   means: The sidecar could not connect to the upstream within `timeouts.connect`.

@@ -43,6 +43,7 @@ def fit_connections(settings: Proxy, log: Log) -> Proxy:
         settings.warm_connections,
         len(settings.authz),
         has_body_files=settings.body_dir is not None and settings.limits.body_files_bytes > 0,
+        has_upstream_tls=settings.upstream_tls is not None,
     )
     if connections_max < 1:
         details = "raise it (ulimit -n, LimitNOFILE=) or lower spec.warmConnections"
@@ -86,7 +87,12 @@ def _raise_limit() -> tuple[int, str]:
 
 
 def max_connections(
-    descriptors: int, warm: int, authz_listeners: int = 0, *, has_body_files: bool = False
+    descriptors: int,
+    warm: int,
+    authz_listeners: int = 0,
+    *,
+    has_body_files: bool = False,
+    has_upstream_tls: bool = False,
 ) -> int:
     """Return how many connections fit; 0 or less if the descriptors suffice for none.
 
@@ -95,8 +101,8 @@ def max_connections(
         warm: Number of warm connections per upstream.
         authz_listeners: Number of addresses in `listen.authz`. The limit applies to each of them.
         has_body_files: Whether the body of a request can wait in a file.
+        has_upstream_tls: Whether upstreams use TLS, which takes one more while a write has to wait.
     """
     free = descriptors - RESERVED - DENIALS_MAX * (1 + authz_listeners) - UPSTREAMS * warm
     free -= _status_share(descriptors) - STATUS_MIN
-    body_files = 1 if has_body_files else 0
-    return free // (PER_CONNECTION + body_files + authz_listeners)
+    return free // (PER_CONNECTION + has_body_files + has_upstream_tls + authz_listeners)

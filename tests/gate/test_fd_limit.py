@@ -95,3 +95,8 @@ def test_the_limit_is_raised_where_no_limit_is_refused(monkeypatch: pytest.Monke
     monkeypatch.setattr(resource, "getrlimit", lambda _: (256, resource.RLIM_INFINITY))
     monkeypatch.setattr(resource, "setrlimit", set_limit)
     assert fit(SETTINGS)[0] == SETTINGS
+
+
+def test_tls_to_the_service_needs_one_more_descriptor_for_each_connection():
+    most = fd_limit.max_connections(1024, 4, has_body_files=True, has_upstream_tls=True)
+    assert most == fd_limit.max_connections(1024, 4) // 2

@@ -13,7 +13,8 @@ Rules:
   and the permit contains the reason. That includes budgets of models and tenants. Only the signed
   epoch of the lease, or the policy that it names, can set this mode, and it concerns the policy
   alone. If evaluating the policy fails, the request is denied.
-* A running exchange is evaluated again only if policy or routes are replaced, not as time passes.
+* A running exchange is evaluated again only if policy or routes were replaced since its decision.
+  From then on it is evaluated at each check, so a condition about the time can cut it later.
   So an expression about the hour or an age is evaluated at the start of the request. After that,
   the lease limits the exchange.
 * Each request and each chunk of a running exchange compares both clocks with the deadlines. Timers

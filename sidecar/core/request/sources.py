@@ -406,7 +406,7 @@ class Sources:
         if found.model_problem:
             return found
         if not found.models:
-            return replace(found, models=(value,))
+            return found if self.lists_sources else replace(found, models=(value,))
         if self.spelling.normal(value) == self.spelling.normal(found.models[0]):
             return found
         kept = found.models if self.lists_sources else ()

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from sidecar.core.decision.gate import Denial
 from sidecar.core.decision.outcome import Outcome
+from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import NS_PER_MS, Now
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header, RequestHead
@@ -242,10 +243,11 @@ class ClientSide(Owner):
         if self._exchange is not None:
             self.run_guarded(self._exchange.recheck, now)
 
-    def stop(self, now: Now) -> None:
-        """Cut the running exchange and tell the client, because the process stops."""
-        if self._exchange is not None:
-            self.run_guarded(self._exchange.stop, now)
+    def stop(self, now: Now, reason: Reason = Reason.DRAINING) -> None:
+        """Cut the running exchange and tell the client, because its connection has to end."""
+        exchange = self._exchange
+        if exchange is not None:
+            self.run_guarded(lambda _: exchange.stop(now, reason), None)
 
     # Errors.
 
@@ -286,11 +288,17 @@ class ClientSide(Owner):
     def _deny_head(self, reason: Reason) -> None:
         """Deny a request for which there is no exchange; see `_deny_unparsed`."""
 
-    def _deny_unparsed(self, reason: Reason, head: RequestHead | None, caller: Caller) -> None:
+    def _deny_unparsed(
+        self,
+        reason: Reason,
+        head: RequestHead | None,
+        caller: Caller,
+        problem: Problem | None = None,
+    ) -> None:
         """Record a denial and reply. `head` has only the annotations of the request."""
         context = self._context
         now = context.clock()
-        denial = Denial(reason, context.gate.snapshot)
+        denial = Denial(reason, context.gate.snapshot, problem=problem)
         decision_id = context.recorder.record_decision(denial, head, None, now)
         self.send_reply(denial, decision_id, caller, now)
         outcome: Outcome = "mirrored" if context.inbound.is_mirror else "deny"

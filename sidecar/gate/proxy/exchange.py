@@ -554,12 +554,12 @@ class Exchange(ExchangeEvents):
         self._client.drop_upstream()
         self._end("gone", reason, 0, now, keep=False)
 
-    def stop(self, now: Now) -> None:
-        """End the exchange, because the process stops."""
+    def stop(self, now: Now, reason: Reason) -> None:
+        """End the exchange, because the process stops or the client is no longer trusted."""
         if self._decision is None:
-            self._deny(Denial(Reason.DRAINING, self._context.gate.snapshot), now)
+            self._deny(Denial(reason, self._context.gate.snapshot), now)
         else:
-            self._cut(Reason.DRAINING, now, "cut")
+            self._cut(reason, now, "cut")
 
     def on_internal_error(self, now: Now) -> None:
         """End the exchange after an unexpected exception. Nothing more is forwarded."""

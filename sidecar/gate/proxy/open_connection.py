@@ -3,6 +3,7 @@
 from typing import Protocol
 
 from sidecar.core.instant import Now
+from sidecar.core.reason import Reason
 from sidecar.gate.proxy.connection_limit import Evictable
 
 
@@ -26,8 +27,8 @@ class OpenConnection(Evictable, Protocol):
     def drain(self) -> None:
         """Close after the running exchanges."""
 
-    def stop(self, now: Now) -> None:
-        """Cut the running exchanges and tell the client, because the process stops."""
+    def stop(self, now: Now, reason: Reason = Reason.DRAINING) -> None:
+        """Cut the running exchanges and tell the client, because the connection has to end."""
 
     def abort(self) -> None:
         """Close at once."""

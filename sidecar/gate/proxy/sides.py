@@ -89,8 +89,8 @@ class ExchangeEvents(ABC):
         """Return whether the exchange is still permitted; if not, cut it."""
 
     @abstractmethod
-    def stop(self, now: Now) -> None:
-        """End the exchange, because the process stops."""
+    def stop(self, now: Now, reason: Reason) -> None:
+        """End the exchange, because the process stops or the client is no longer trusted."""
 
     @abstractmethod
     def abandon(self) -> None:

@@ -22,6 +22,7 @@ from pathlib import Path
 from sidecar.core import expiry
 from sidecar.runtime.config.as_written import pem
 from sidecar.runtime.host import bounded_read, clock, file_kind, saved_text, x509
+from sidecar.runtime.host.credentials import PartlyUsableError
 
 SECRET_MAX = 4096  # characters
 
@@ -172,10 +173,12 @@ class ServerContext(ssl.SSLContext):
     """A TLS context of a server, with facts about the files from which it was made.
 
     Attributes:
-        validity: The dates of the server's certificate.
+        pair: The chain and the private key of the server, as its files had them.
+        validity: The time in which all certificates of this chain are valid.
         client_cas: The dates of each trusted CA of clients, by `x509.subject_and_key`.
     """
 
+    pair: tuple[bytes, bytes]
     validity: x509.Validity
     client_cas: dict[tuple[bytes, ...], x509.Validity]
 
@@ -211,27 +214,86 @@ class ServerTls:
         Raises:
             ValueError: A file cannot be used.
         """
+        context = self._new_context()
+        context.pair = _show(context, self.cert, self.key)
+        _check_first_certificate(self.cert)
+        context.validity = x509.chain_validity(x509.from_pem(context.pair[0]))
+        if self.client_ca is not None:
+            _trust_clients(context, self.client_ca)
+            newest = max(context.client_cas.values())
+            _check_not_expired("clientCaFile", self.client_ca, "its newest CA", newest)
+        return context
+
+    def renew(self, previous: ServerContext) -> ServerContext:
+        """Return the context for changed files.
+
+        Raises:
+            ValueError: A file cannot be used, or the new chain is not valid now and the old one is.
+            PartlyUsableError: The same, but the CAs of clients have changed. Its context has these
+                CAs and the previous pair, because a removed CA must lose its trust in any case.
+        """
+        try:
+            context = self.load()
+            if _is_valid_now(previous.validity):
+                _check_valid_now(self.cert, context.validity)
+        except ValueError as error:
+            kept = self._with_previous_pair(previous)
+            if kept is None or kept.client_cas == previous.client_cas:
+                raise
+            raise PartlyUsableError(str(error), kept) from None
+        return context
+
+    def _with_previous_pair(self, previous: ServerContext) -> ServerContext | None:
+        """Return a context with the present CAs; None if their file is missing or damaged."""
+        if self.client_ca is None:
+            return None
+        context = self._new_context()
+        try:
+            if _has_content(_read("clientCaFile", self.client_ca)):
+                _trust_clients(context, self.client_ca)
+        except ValueError:
+            return None
+        with pem.in_memory(previous.pair[0]) as chain, pem.in_memory(previous.pair[1]) as key:
+            context.load_cert_chain(chain, key, password="")
+        context.pair, context.validity = previous.pair, previous.validity
+        return context
+
+    def _new_context(self) -> ServerContext:
+        """Return a context that has no certificate, and trusts no client."""
         context = ServerContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.options |= ssl.OP_NO_RENEGOTIATION
         context.set_alpn_protocols(self.alpn)
-        _show(context, self.cert, self.key)
-        context.validity = _own_validity(self.cert)
         context.client_cas = {}
         if self.client_ca is not None:
-            self._verify_clients(context, self.client_ca)
+            is_required = self.requires_client_cert
+            context.verify_mode = ssl.CERT_REQUIRED if is_required else ssl.CERT_OPTIONAL
+            context.verify_flags = _VERIFY
+            # A resumed session would skip the check of the client's certificate.
+            context.options |= ssl.OP_NO_TICKET
+            context.num_tickets = 0
         return context
 
-    def _verify_clients(self, context: ServerContext, ca: Path) -> None:
-        context.verify_mode = ssl.CERT_REQUIRED if self.requires_client_cert else ssl.CERT_OPTIONAL
-        context.verify_flags = _VERIFY
-        # A resumed session would skip the check of the client's certificate.
-        context.options |= ssl.OP_NO_TICKET
-        context.num_tickets = 0
-        _trust(context, ca, "clientCaFile")
-        found = sorted(x509.from_pem(_read("clientCaFile", ca)), key=x509.parse_validity)
-        context.client_cas = {x509.subject_and_key(der): x509.parse_validity(der) for der in found}
-        _check_not_expired("clientCaFile", ca, "its newest CA", max(context.client_cas.values()))
+
+def _trust_clients(context: ServerContext, ca: Path) -> None:
+    _trust(context, ca, "clientCaFile")
+    found = sorted(x509.from_pem(_read("clientCaFile", ca)), key=x509.parse_validity)
+    context.client_cas = {x509.subject_and_key(der): x509.parse_validity(der) for der in found}
+
+
+def _has_content(raw: bytes) -> bool:
+    return any(line.strip()[:1] not in (b"", b"#") for line in pem.tidy(raw).splitlines())
+
+
+def _is_valid_now(validity: x509.Validity) -> bool:
+    return validity.not_before <= clock.now().wall < validity.not_after
+
+
+def _check_valid_now(cert: Path, validity: x509.Validity) -> None:
+    _check_not_expired("certFile", cert, "a certificate of the chain", validity)
+    if not _is_valid_now(validity):
+        date = expiry.format_date(validity.not_before)
+        raise ValueError(f"certFile {cert}: the chain is valid only from {date} on")
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,18 +330,16 @@ class UpstreamTls:
             context.options |= ssl.OP_NO_RENEGOTIATION
             context.set_alpn_protocols([protocol])
         if self.client.cert is not None:
-            _own_validity(self.client.cert)
+            _check_first_certificate(self.client.cert)
         return contexts
 
 
-def _own_validity(cert: Path) -> x509.Validity:
-    """Return the dates of the first certificate in a file, unless it has expired."""
+def _check_first_certificate(cert: Path) -> None:
+    """Refuse an expired certificate. Clients may know a way around an expired issuer."""
     found = x509.from_pem(_read("certFile", cert))
     if not found:
         raise ValueError(f"certFile {cert}: the file changes while it is read")
-    validity = x509.parse_validity(found[0])
-    _check_not_expired("certFile", cert, "the certificate", validity)
-    return validity
+    _check_not_expired("certFile", cert, "the certificate", x509.parse_validity(found[0]))
 
 
 def _check_not_expired(key: str, path: Path, what: str, validity: x509.Validity) -> None:
@@ -299,7 +359,8 @@ def _trust(context: ssl.SSLContext, ca: Path, key: str = "caFile") -> None:
         raise ValueError(f"{key} {ca}: contains a damaged certificate{_reason(error)}") from None
 
 
-def _show(context: ssl.SSLContext, cert: Path, key: Path | None) -> None:
+def _show(context: ssl.SSLContext, cert: Path, key: Path | None) -> tuple[bytes, bytes]:
+    """Let a context present a certificate, and return its chain and its key."""
     chain = _read("certFile", cert)
     _check_pem("certFile", cert, chain, _CERTIFICATE, "certificate")
     name, path = ("certFile", cert) if key is None else ("keyFile", key)
@@ -318,6 +379,7 @@ def _show(context: ssl.SSLContext, cert: Path, key: Path | None) -> None:
         else:
             wrong = f"cannot be used with the certificate in {cert}{_reason(error)}"
         raise ValueError(f"{name} {path}: {wrong}") from None
+    return chain, private
 
 
 def _read(key: str, path: Path) -> bytes:

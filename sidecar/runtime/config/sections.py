@@ -105,8 +105,8 @@ class Limits:
     stream_memory_bytes: Annotated[
         int,
         "Maximum memory that all HTTP/2 connections of one worker hold together. From half of "
-        "it on, senders have to wait. At the limit, the sidecar closes the connections that hold "
-        "most.",
+        "it on, the windows of streams shrink. At the limit, the sidecar closes the connections "
+        "that hold most.",
     ] = 64 * 1024 * 1024
 
 

@@ -18,7 +18,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Generic, Protocol, TypeVar
+from typing import Any, Generic, Protocol, TypeVar, runtime_checkable
 from weakref import WeakValueDictionary
 
 WAIT_S = 0.05
@@ -42,6 +42,26 @@ class Source(Protocol[T_co]):
         Raises:
             ValueError: The files are unusable. The message names the file and the cause, no secret.
         """
+
+
+@runtime_checkable
+class RenewableSource(Protocol[T]):
+    """A source whose next value depends on the one in use."""
+
+    def renew(self, previous: T) -> T:
+        """Return the next value, as `load` returns the first.
+
+        Raises:
+            PartlyUsableError: A value was made although some files are unusable.
+        """
+
+
+class PartlyUsableError(ValueError, Generic[T]):
+    """Some files are unusable. `value` has the changes of the others, and must be used."""
+
+    def __init__(self, why: str, value: T) -> None:
+        super().__init__(why)
+        self.value = value
 
 
 class CredentialError(Exception):
@@ -149,14 +169,26 @@ class Credential(Generic[T]):
             is_same = self._good is not None and self._good[0] == digest
             if is_same and not self._wants_new:
                 return False
-            value = self._source.load()
+            value, why = self._make_value()
             if _digest(self._source.files) == digest:
-                first, self._good = self._good is None, (digest, value)
+                # Without a digest, the files are tried again: they may become valid with time.
+                first, self._good = self._good is None, (b"" if why else digest, value)
                 self._wants_new = False
                 for use in self._users:
                     use(value)
+                if why:
+                    raise ValueError(why)
                 return not (first or is_same)
         raise ValueError(f"{self._source.files[0]}: the file changes while it is read")
+
+    def _make_value(self) -> tuple[T, str]:
+        """Return a new value, and why it lacks the content of some files, or an empty text."""
+        if self._good is None or not isinstance(self._source, RenewableSource):
+            return self._source.load(), ""
+        try:
+            return self._source.renew(self._good[1]), ""
+        except PartlyUsableError as error:
+            return error.value, str(error)
 
 
 @dataclass(frozen=True, slots=True)

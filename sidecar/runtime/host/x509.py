@@ -22,6 +22,16 @@ class Validity(NamedTuple):
     not_before: int
 
 
+def chain_validity(chain: list[bytes]) -> Validity:
+    """Return the time in which all certificates of a chain in DER are valid.
+
+    Raises:
+        ValueError: The chain is empty, or a certificate is damaged.
+    """
+    dates = [parse_validity(der) for der in chain]
+    return Validity(min(one.not_after for one in dates), max(one.not_before for one in dates))
+
+
 def from_pem(raw: bytes) -> list[bytes]:
     """Return the certificates in the content of a PEM file, in DER.
 

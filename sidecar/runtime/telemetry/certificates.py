@@ -98,7 +98,7 @@ def of_own_port(context: ServerContext) -> list[Expiry]:
 
 def of_own_files(settings: ServerTls) -> list[Expiry]:
     """Return the entries of the files of a section `tls`, as far as they can be read."""
-    own = next(iter(_read_file(settings.cert)), None)
+    own = min(_read_file(settings.cert), default=None)
     return _own_entries(own, max(_read_file(settings.client_ca), default=None))
 
 

@@ -141,7 +141,8 @@ class Metrics:
     def _create_ending_metrics(self) -> None:
         self.streams_cut = Counter(
             "epochgate_streams_cut_total",
-            "Responses that the sidecar ended early because the gate closed.",
+            "Responses that the sidecar ended early because the gate closed, or because a client "
+            "certificate is no longer trusted.",
             "reason",
         )
         self.grpc_calls = Counter(

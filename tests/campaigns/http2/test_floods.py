@@ -123,7 +123,7 @@ def _requests(encoded, count, *, end):
 
 # Each case has a number of connections, and what each of them sends before it falls silent.
 # Without a budget, each case would make the sidecar hold more than GROWTH_MAX_MIB.
-HOARDS = {
+UNREAD = {
     "windows of zero": (
         20, raw.settings(frames.INITIAL_WINDOW_SIZE, 0) + _requests(LARGE, 25, end=True)
     ),
@@ -132,6 +132,8 @@ HOARDS = {
         raw.settings(frames.INITIAL_WINDOW_SIZE, 1 << 30) + raw.window_update(0, 1 << 30)
         + _requests(LARGE, 25, end=True),
     ),
+}  # fmt: skip
+HOARDS = {
     "unfinished header blocks": (
         900,
         raw.frame(frames.HEADERS, 0, 1) + raw.frame(frames.CONTINUATION, 0, 1, bytes(16 * KIB)) * 4,
@@ -161,3 +163,19 @@ def test_connections_that_hoard_memory_are_ended(gate, name):
         while sum(map(_is_closed, connections)) < count // 2:
             assert time.monotonic() < deadline, "most connections are still open"
             time.sleep(0.05)  # a socket that is not read reports no event
+
+
+@pytest.mark.parametrize("name", UNREAD)
+def test_responses_that_are_not_read_wait_at_the_service(gate, name):
+    count, sent = UNREAD[name]
+    with ExitStack() as stack, withstood(gate):
+        connections = [stack.enter_context(gate.connect()) for _ in range(count)]
+        for connection in connections:
+            connection.sendall(raw.START + sent)
+        for connection in connections:  # the gate has begun the last response
+            received = b""
+            while not any(one[2] == 49 for one in raw.split_frames(received)[0]):
+                piece = connection.recv(64 * KIB)
+                assert piece, "the connection was closed"
+                received += piece
+        assert not any(map(_is_closed, connections))

@@ -184,3 +184,9 @@ def test_many_empty_messages_use_up_the_steps_of_a_turn():
     while reader.steps_left > 0:
         position = reader.scan(data, position)
     assert position < 1000
+
+
+def test_the_header_of_the_route_table_names_no_model_for_a_call_without_a_message():
+    head = request(b"/a.S/Infer", None, b"application/grpc", (b"x-model", b"small"))
+    head.invocation = SOURCES.pending()
+    assert SOURCES.resolve(head, b"x-model").models == ()

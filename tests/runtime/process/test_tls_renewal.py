@@ -1,10 +1,16 @@
+from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
+
 import pytest
 import trustme
 
-from sidecar.runtime.config import tls_keys
+from sidecar.core.instant import Now
+from sidecar.runtime.config import credential_files, tls_keys
 from sidecar.runtime.config.credential_files import ServerTls
+from sidecar.runtime.host import clock
 from sidecar.runtime.process import tls_renewal
 from sidecar.runtime.process.start_error import StartError
+from sidecar.runtime.telemetry import certificates
 from tests.support.waiting import until
 
 
@@ -52,3 +58,29 @@ def test_a_ca_of_clients_needs_a_certificate(tmp_path):
     assert list(tls_keys.find_errors(values)) == [
         ("tls.certFile", "is required, because tls.clientCaFile is set")
     ]
+
+
+@pytest.mark.parametrize("wrong", ["begins later", "has an expired issuer"])
+async def test_a_chain_that_is_not_valid_now_waits_until_it_is(tmp_path, monkeypatch, wrong):
+    monkeypatch.setattr(tls_renewal, "PERIOD_S", 0.01)
+    file, ca, now = tmp_path / "tls.pem", trustme.CA(), datetime.now(UTC)
+    ca.issue_cert("gate.test").private_key_and_cert_chain_pem.write_to_path(file)
+    settings = ServerTls(file)
+    tls = tls_renewal.RenewedTls(settings)
+    await tls._files.current()
+    first, is_early = tls.context, wrong == "begins later"
+    issued = ca.issue_cert("gate.test", not_before=now + timedelta(hours=1 if is_early else -9))
+    expired = ca.issue_cert("issuer.test", not_after=now - timedelta(hours=1)).cert_chain_pems[0]
+    chain = issued.private_key_and_cert_chain_pem.bytes() + expired.bytes() * (not is_early)
+    file.write_bytes(chain)
+    tls.start()
+    await until(lambda: tls.problem)
+    assert ("valid only from" if is_early else "of the chain expired") in tls.problem
+    assert tls.context is first
+    real = clock.now()
+    assert (certificates.of_own_files(settings)[0].not_after < real.wall) is not is_early
+    valid_at = Now(real.boot, real.wall + (2 if is_early else -2) * 3_600_000)
+    monkeypatch.setattr(credential_files, "clock", SimpleNamespace(now=lambda: valid_at))
+    await until(lambda: tls.problem is None)
+    assert tls.context is not first
+    tls.stop()

@@ -410,7 +410,8 @@ haproxy-http2:
   recovered: true
   drained: running calls finish, later ones go to the second gate, none fails under load
   note: Towards a client with HTTP/2, this version ends a broken response of unknown length as if it
-    were complete, whichever server has sent it. Only the last event then shows the cut. It checked
+    were complete, whichever server has sent it. Only the last event then shows the cut.
+    If a gRPC call is denied while a large request is still being sent, the client can get `CANCELLED` without the reason. It checked
     `/readyz`, and so left the first gate during `drain.delay`. See [the configuration](../../tests/system/clients/servers/programs/haproxy_http2.cfg).
 nginx-http2:
   title: nginx

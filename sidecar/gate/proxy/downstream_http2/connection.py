@@ -47,6 +47,9 @@ class _Acceptor(Owner):
     def on_malformed_request(self) -> None:
         self._observer.on_malformed_request(Reason.REQUEST_MALFORMED)
 
+    def on_too_many_streams(self) -> None:
+        self._observer.on_malformed_request(Reason.CONNECTION_LIMIT)
+
     def on_abuse(self, detail: str) -> None:
         log.debug("an HTTP/2 connection was closed: %s", detail)
         self._observer.on_malformed_request(Reason.CONNECTION_LIMIT)
@@ -261,10 +264,10 @@ class Http2ClientConnection(StreamOwner):
         self._session.go_away(at_once=True)
         self.schedule_write()
 
-    def stop(self, now: Now) -> None:
-        """Cut the running exchanges and tell the client, because the process stops."""
+    def stop(self, now: Now, reason: Reason = Reason.DRAINING) -> None:
+        """Cut the running exchanges and tell the client, because the connection has to end."""
         for stream in list(self._streams.values()):
-            stream.stop(now)
+            stream.stop(now, reason)
 
     def abort(self) -> None:
         """Close the connection at once."""

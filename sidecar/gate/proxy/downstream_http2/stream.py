@@ -436,7 +436,9 @@ class ClientStream(ClientSide):
             marks += request_mark.annotations(head.by_kind[header_names.TEST][0])
         told = RequestHead(head.method, b"", head.target.partition(b"?")[0], tuple(head.plain))
         recorded = RequestHead(b"", b"", b"", (), annotations=marks) if marks else None
-        self._deny_unparsed(reason, recorded, caller_of(told, b"", b""))
+        is_malformed = reason is Reason.REQUEST_MALFORMED and not head.is_too_large
+        problem = heads.wrong_header(head) if is_malformed else None
+        self._deny_unparsed(reason, recorded, caller_of(told, b"", b""), problem)
 
     def _close(self, code: int) -> None:
         if not self._is_closed:

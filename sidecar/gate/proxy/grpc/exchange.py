@@ -197,6 +197,8 @@ class GrpcExchange(Exchange):
             self._client.send_reply(why, decision_id, self._messages.caller(), now)
         else:
             self._client.cut(why, decision_id, b"", now)
+            if decision_id is not None:
+                self._context.recorder.receipt(decision_id)  # it keeps each one until it is taken
         self._end("cut", why.reason, head.status if head else why.reason.status, now, keep=False)
 
     def recheck(self, now: Now, end: Outcome = "cut") -> bool:

@@ -3,6 +3,8 @@
 * A field is checked when it is decoded, not each time that the dynamic table repeats it.
 * Only the rules of RFC 9113 make a head malformed, which resets its stream. `heads.py` applies the
   stricter rules that HTTP/1.1 has here, so that the client learns a reason.
+* gRPC libraries send values that begin or end with a space, which RFC 9113 calls malformed. Such
+  spaces are removed, as in HTTP/1.1, before any rule sees the value.
 * Names are classified by `http1/header_names.py`, for both protocols.
 
 Source: RFC 9113 section 8.
@@ -60,11 +62,21 @@ _MARKS: Final[dict[bytes, int]] = {
 }
 
 
-def _marks_of_value(value: bytes) -> int:
+def _has_outer_space(value: bytes) -> bool:
     if not value:
-        return 0
+        return False
     first, last = value[0], value[len(value) - 1]
-    if first == _SPACE or first == _TAB or last == _SPACE or last == _TAB:  # noqa: PLR1714, SIM109
+    return first == _SPACE or first == _TAB or last == _SPACE or last == _TAB  # noqa: PLR1714
+
+
+def _without_outer_space(name: bytes, value: bytes) -> bytes:
+    if name == b"grpc-message":  # clients compare it with the text in the details of the status
+        return value.replace(b" ", b"%20").replace(b"\t", b"%09")
+    return value.strip(b" \t")
+
+
+def _marks_of_value(value: bytes) -> int:
+    if _has_outer_space(value):
         return _FORBIDDEN
     if header_names.is_text(value):
         return 0
@@ -85,9 +97,12 @@ class Field:
     __slots__ = ("kind", "line", "marks", "name", "size", "value")
 
     def __init__(self, name: bytes, value: bytes, names: Names) -> None:
+        self.size = len(name) + len(value) + ENTRY_OVERHEAD
         marks = _MARKS.get(name, 0)
         kind = header_names.PLAIN
         if not marks & _PSEUDO:
+            if _has_outer_space(value):
+                value = _without_outer_space(name, value)
             lower_name, kind = names[name]
             if lower_name != name and not _NAME.fullmatch(name):
                 marks = _FORBIDDEN
@@ -100,7 +115,6 @@ class Field:
         self.line: object = (name, value)
         self.kind = kind
         self.marks = marks | _marks_of_value(value) if name else _FORBIDDEN
-        self.size = len(name) + len(value) + ENTRY_OVERHEAD
 
 
 @final
@@ -206,8 +220,9 @@ class Head:
         if hosts:
             return all(host.lower() == self.authority.lower() for host in hosts)
         if self.is_grpc:
-            # For a target such as `ipv4:A,B`, grpcio sends the whole list of addresses.
-            self.authority = self.authority.partition(b",")[0]
+            # gRPC libraries send a part of their target, such as a list of addresses or a path.
+            first = self.authority.partition(b",")[0]
+            self.authority = first if header_names.is_host(first) else b"localhost"
         self.by_kind[header_names.HOST] = [self.authority]
         self.plain.insert(0, (b"host", self.authority))
         return True

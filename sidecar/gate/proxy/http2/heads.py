@@ -9,6 +9,7 @@ Source: RFC 9113 section 8; RFC 9110.
 import re
 from typing import Final, final
 
+from sidecar.core.decision.problem import Problem
 from sidecar.core.reason import ProtocolError, Reason
 from sidecar.core.request.head import Header
 from sidecar.core.rules.routes import UpstreamAddress
@@ -27,6 +28,7 @@ from sidecar.gate.proxy.http2.hpack import add_field, encode
 from sidecar.runtime.config.sections import Limits
 
 _METHOD: Final = re.compile(rb"[!#$%&'*+\-.^_`|~0-9A-Z]+")
+_NAME_BYTES_MAX: Final = 64
 _SLASH: Final = 0x2F
 _STATUS_MIN: Final = 100
 _STATUS_MAX: Final = 599
@@ -85,6 +87,17 @@ class RequestReader:
             # A rule against bodies of unknown length must hold for both protocols.
             request.head.removed += _CHUNKED
         return request
+
+
+def wrong_header(head: Head) -> Problem | None:
+    """Return which header makes a request malformed, if it is one that can be named."""
+    text = ""
+    for name, value in head.plain + head.removed:
+        if not header_names.is_text(value):
+            text = f"the header {name[:_NAME_BYTES_MAX].decode('ascii')} has a control character"
+        elif name == b"host" and not header_names.is_host(value):
+            text = "the header :authority or host is no name or address with an optional port"
+    return Problem(text, hint=text) if text else None
 
 
 def _is_too_large(head: Head, limits: Limits) -> bool:

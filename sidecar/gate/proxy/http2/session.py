@@ -53,6 +53,7 @@ __all__ = ["NOBODY", "Listener", "Owner", "Session", "Stream"]
 
 UNREAD_BYTES_PER_STREAM: Final = 10 * 1024  # room for a head, for each permitted stream
 ROUND_BYTES: Final = 512 * 1024
+EARLY_STREAMS_MAX: Final = 1024
 TINY_WINDOW_BYTES: Final = 16
 
 _DRAIN_PING: Final = b"draining"
@@ -72,6 +73,9 @@ class Owner:
 
     def on_malformed_request(self) -> None:
         """Note that a malformed head has reset its stream, or a malformed frame the connection."""
+
+    def on_too_many_streams(self) -> None:
+        """Note that a stream was refused, because the client has too many."""
 
     def on_abuse(self, detail: str) -> None:
         """Note that the connection was ended because it has exceeded a limit."""
@@ -107,6 +111,7 @@ class Session(Multiplexer):
         "_decoder",
         "_drain_ticks",
         "_final_id",
+        "_has_acknowledged",
         "_input_bytes",
         "_last_id",
         "_max_streams",
@@ -138,7 +143,7 @@ class Session(Multiplexer):
         self._block = b""  # the beginning of a header block
         self._block_id = self._block_flags = 0
         self._data_id = self._data_left = 0  # of a DATA frame that has not arrived completely
-        self._data_ends = self._may_resume = False
+        self._data_ends = self._may_resume = self._has_acknowledged = False
         self._last_id = self._new_streams = self._drain_ticks = 0
         self._final_id = INT31_MAX  # the last stream that a GOAWAY of ours has accepted
         self.has_next_round = self.has_settings = self.is_ending = False
@@ -422,9 +427,14 @@ class Session(Multiplexer):
         # A denied request ends at once, so the limit for open streams alone would let one read
         # keep the process busy with thousands of them.
         is_flood = self._new_streams > 2 * max(self._max_streams, STREAMS_MIN)
-        if is_flood or self.is_ending or len(self.streams) >= self._max_streams:
+        is_beyond = is_flood or len(self.streams) >= self._max_streams
+        # Envoy opens streams before it has read the limit, and does not repeat refused ones.
+        is_early = not self._has_acknowledged and stream_id < 2 * EARLY_STREAMS_MAX
+        if self.is_ending or (is_beyond and not is_early):
             self.floods.count_reset()
             self.put_reset(stream_id, REFUSED_STREAM)
+            if not self.is_ending:
+                owner.on_too_many_streams()
             return
         if head.is_too_large:
             # A few bytes can decode to such a head. It counts twice, because its answer earns one.
@@ -526,6 +536,7 @@ class Session(Multiplexer):
         if len(payload) % frames.SETTING_BYTES or (flags & ACK and payload):
             raise SessionError(FRAME_SIZE_ERROR, "SETTINGS has the wrong size")
         if flags & ACK:
+            self._has_acknowledged = True
             return
         for at in range(0, len(payload), frames.SETTING_BYTES):
             if at:

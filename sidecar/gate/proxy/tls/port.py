@@ -39,7 +39,7 @@ class TlsPort(HandshakeOwner):
         timeouts: Has the time for a handshake, and for reading the answer to a failed one.
         connections: Enforces the limit for connections.
         make_connection: Returns the protocol for a connection whose handshake is complete. It needs
-            the method `drain`, as does any protocol that replaces it.
+            the methods `drain` and `stop`, as does any protocol that replaces it.
         on_failure: Counts and logs failures.
         clock: Reads the clocks.
 
@@ -170,6 +170,7 @@ class TlsPort(HandshakeOwner):
             if problem := client.problem(context, now.wall):
                 del self._verified[transport]
                 self.report(Reason.REQUEST_MALFORMED, problem, transport)
+                transport.get_protocol().stop(now, Reason.CERTIFICATE_ENDED)
                 transport.reset()
             elif now.wall >= drain_at:
                 transport.get_protocol().drain()

@@ -16,6 +16,7 @@ from typing import Any
 from sidecar.core.decision.problem import Problem
 from sidecar.core.instant import Now
 from sidecar.core.rules.routes import UpstreamAddress as Address
+from sidecar.gate.proxy.http1.request_parser import ParsedRequest
 from sidecar.gate.proxy.http1.response_reader import ResponseReader
 from sidecar.gate.proxy.upstream import failures
 from sidecar.gate.proxy.upstream.connection import OwningPool, UpstreamConnection
@@ -92,8 +93,15 @@ class TlsUpstreamConnection(UpstreamConnection):
                 self._record_idle_close()
         if wire.problem:
             self._pool.note_attempt(self.address, wire.problem)
-        self._request_position = wire.written_bytes
         return super().can_send(now, method, is_exempt=is_exempt)
+
+    def prepare(
+        self, request: ParsedRequest, own_headers: bytes, payload: bytes, *, done: bool
+    ) -> None:
+        """Encode the request, and note where it begins."""
+        assert self._wire is not None
+        self._request_position = self._wire.written_bytes
+        super().prepare(request, own_headers, payload, done=done)
 
     def _has_begun_request(self) -> bool:
         return self._wire is not None and self._wire.written_bytes > self._request_position

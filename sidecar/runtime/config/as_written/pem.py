@@ -31,12 +31,18 @@ def tidy(raw: bytes) -> bytes:
 @contextmanager
 def for_openssl(path: Path, raw: bytes) -> Iterator[Path]:
     """Yield the path of a file with the content `raw`, or of a tidy copy if OpenSSL needs one."""
-    content = tidy(raw)
-    if content == raw.replace(b"\r\n", b"\n"):
+    if tidy(raw) == raw.replace(b"\r\n", b"\n"):
         yield path
         return
+    with in_memory(raw) as copy:
+        yield copy
+
+
+@contextmanager
+def in_memory(raw: bytes) -> Iterator[Path]:
+    """Yield the path of a tidy copy of `raw`."""
     with _unnamed_file() as copy:
-        copy.write(content)
+        copy.write(tidy(raw))
         copy.seek(0)
         yield Path(f"/dev/fd/{copy.fileno()}")
 

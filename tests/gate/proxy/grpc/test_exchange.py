@@ -18,7 +18,7 @@ from sidecar.core.rules.audit_policy import AuditPolicyBody
 from sidecar.gate.proxy.grpc.request_messages import DECISIONS_MAX, TOO_MANY
 from sidecar.gate.proxy.grpc.timeout import timeout_ns, with_timeout
 from tests.gate.proxy.http2.peers import GRPC, over, received, running_http2
-from tests.gate.proxy.world import WAIT_S, made_policy, running
+from tests.gate.proxy.world import WAIT_S, decision_id, made_policy, running
 from tests.support.protobuf_wire import field, framed
 
 KINDS = ("unary_unary", "unary_stream", "stream_unary", "stream_stream")
@@ -234,6 +234,41 @@ async def test_grpcio_gets_the_time_that_is_left():
         world.clock.move(20_000)
         assert await exchange(SMALL) == SMALL
         assert 0 < service.seconds_left[0] < WAIT_S - 19
+
+
+@pytest.mark.parametrize("authority", ["tmp%2Fgate.sock", "models/triton", "a|b:grpc", "u:p@a"])
+async def test_an_authority_that_is_no_host_is_replaced_before_the_decision(authority):
+    async with running_http2() as (world, client):
+        prepare(world, world.http2.port)
+        client.authority = authority
+        client.request(INFER, GRPC, framed(SMALL))
+        assert (await received(world)).headers[":authority"] == "localhost"
+        assert (b"host", b"localhost") in world.recorder.decisions[0][1].headers
+        refused = await over(world, client.request("/v1/chat"))
+        assert b"the header :authority" in refused.body
+
+
+async def test_spaces_around_values_are_removed_and_those_of_a_status_are_kept():
+    async with running_http2() as (world, client):
+        prepare(world, world.http2.port)
+        client.h2.config.normalize_outbound_headers = False
+        stream = client.request(INFER, (*GRPC, ("authorization", "Bearer ")), framed(SMALL))
+        at_service = await received(world)
+        assert at_service.headers["authorization"] == "Bearer"
+        assert (b"authorization", b"Bearer") in world.recorder.decisions[0][1].headers
+        at_service.peer.h2.config.normalize_outbound_headers = False
+        status = [("grpc-status", "3"), ("grpc-message", "wrong shape. "), ("note", " a")]
+        at_service.send_headers([(":status", "200"), *status], end=True)
+        got = (await over(world, stream)).headers
+        assert [got[name] for name, _ in status] == ["3", "wrong%20shape.%20", "a"]
+
+
+async def test_no_receipt_stays_behind_for_a_message_that_cuts_its_stream():
+    async with with_grpcio() as (world, channel, _), conversation(channel) as exchange:
+        assert await exchange(SMALL) == SMALL
+        world.recorder.receipts[decision_id(1)] = b"receipt"
+        assert is_halted(await exchange(BIG))
+        assert world.recorder.receipts == {}
 
 
 # Frame by frame.

@@ -62,7 +62,7 @@ class Peer(asyncio.Protocol):
         self.h2 = H2Connection(config)
         self.h2.local_settings.update(settings)
         self.h2.local_settings.acknowledge()
-        self.on_request = on_request
+        self.on_request, self.authority = on_request, "a"
         self.streams = {}
         self.unsent = {}
         self.withheld = []
@@ -132,7 +132,8 @@ class Peer(asyncio.Protocol):
         """Begin a request, and return its response as far as it has arrived."""
         stream_id = self.h2.get_next_available_stream_id()
         stream = self.streams[stream_id] = Message(self, stream_id)
-        start = [(":method", method), (":scheme", "http"), (":path", path), (":authority", "a")]
+        start = [(":method", method), (":scheme", "http"), (":path", path)]
+        start.append((":authority", self.authority))
         self.h2.send_headers(stream_id, [*start, *headers], end_stream=end and not body)
         if body:
             self.unsent[stream_id] = (body, end)

@@ -12,7 +12,8 @@ from sidecar.gate.proxy.http2.session import Listener, Owner, Session
 from sidecar.runtime.config.sections import Limits
 
 KIB, MIB = 1024, 1024 * 1024
-START = frames.PREFACE + bytes([0, 0, 0, frames.SETTINGS, 0, 0, 0, 0, 0])
+HELLO = frames.PREFACE + bytes([0, 0, 0, frames.SETTINGS, 0, 0, 0, 0, 0])
+START = HELLO + bytes([0, 0, 0, frames.SETTINGS, frames.ACK, 0, 0, 0, 0])
 
 
 def request_fields(*more, method=b"POST", path=b"/", authority=b"a"):
@@ -115,7 +116,7 @@ class Side(Owner):
         self.budget = budget or MemoryBudget(64 * MIB)
         self.limits = replace(Limits(), **limits)
         self.session = Session(None if is_client else self, self.limits, self.budget)
-        self.consumes = consumes
+        self.consumes, self.refused = consumes, 0
         self.events, self.streams, self.abuses, self.malformed = [], {}, [], 0
         self.answer = lambda stream: None
         self.may_send = lambda stream: True
@@ -127,6 +128,9 @@ class Side(Owner):
 
     def on_malformed_request(self):
         self.malformed += 1
+
+    def on_too_many_streams(self):
+        self.refused += 1
 
     def on_abuse(self, detail):
         self.abuses.append(detail)

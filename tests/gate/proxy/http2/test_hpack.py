@@ -23,7 +23,9 @@ def decoder():
 def random_lines(draw):
     names = [b"accept", b"user-agent", b"www-authenticate", b"x-a", b"x-" + b"b" * 200]
     sizes = [0, 1, 20, 126, 127, 128, 255, 300]
-    return [(draw.choice(names), draw.randbytes(draw.choice(sizes))) for _ in range(40)]
+    return [
+        (draw.choice(names), draw.randbytes(draw.choice(sizes)).strip(b" \t")) for _ in range(40)
+    ]
 
 
 @pytest.mark.parametrize("seed", range(3))

@@ -5,8 +5,10 @@ import pytest
 from sidecar.gate.proxy.http2 import frames
 from sidecar.gate.proxy.http2.frames import GOAWAY, PROTOCOL_ERROR, REFUSED_STREAM, RST_STREAM
 from sidecar.gate.proxy.http2.hpack import encode
+from sidecar.gate.proxy.http2.session import EARLY_STREAMS_MAX
 from tests.gate.proxy.http2.raw_frames import (
     GET,
+    HELLO,
     OK,
     PING,
     POST,
@@ -98,7 +100,7 @@ MALFORMED = {
     "CR": request_fields((b"a", b"b\rc")),
     "LF": request_fields((b"a", b"b\nc: d")),
     "NUL": request_fields((b"a", b"b\0")),
-    "white space at the end": request_fields((b"a", b"b\t")),
+    "white space after the path": request_fields(path=b"/ "),
     "line break in the path": request_fields(path=b"/ HTTP/1.1\r\n\r\nGET /"),
     "transfer-encoding": request_fields((b"transfer-encoding", b"chunked")),
     "connection": request_fields((b"connection", b"close")),
@@ -152,6 +154,13 @@ def test_a_stream_above_the_limit_is_refused_until_another_has_ended():
     assert codes(side.send(headers(1), headers(3), headers(5)), RST_STREAM) == [REFUSED_STREAM]
     side.send(data(5, b"on its way"), reset(1), headers(7))
     assert list(side.streams) == [1, 3, 7]
+
+
+def test_streams_are_not_refused_before_the_client_can_know_the_limit():
+    side = Side(start=False)
+    sent = side.send(HELLO, *(headers(2 * n + 1) for n in range(EARLY_STREAMS_MAX + 1)))
+    assert (len(side.streams), codes(sent, RST_STREAM)) == (EARLY_STREAMS_MAX, [REFUSED_STREAM])
+    assert side.refused == 1
 
 
 def test_one_read_starts_a_limited_number_of_requests():

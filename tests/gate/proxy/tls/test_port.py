@@ -112,6 +112,35 @@ async def test_a_connection_is_drained_before_its_certificate_expires_and_then_c
         assert problems(world) == ["the client's certificate has expired"]
 
 
+@pytest.mark.parametrize("is_http2", [False, True])
+@pytest.mark.parametrize("way", ["file emptied", "own key is wrong", "own certificate expired"])
+async def test_a_ca_loses_its_trust_whatever_the_other_files_are(files, way, is_http2):
+    context = files.client(files.issue(AGENT), alpn=["h2"] * is_http2)
+    async with secured(files.settings(mutual=True)) as world:
+        if is_http2:
+            world.service.answer = begin_response
+            _, client = await asyncio.get_running_loop().create_connection(
+                lambda: Peer(is_client=True), *world.where, ssl=context, server_hostname=NAME
+            )
+            stream = client.request()
+            await world.until(lambda: stream.body)
+        else:
+            await streaming(world, context)
+        await port_of(world)._tls._files.current()
+        if way == "own key is wrong":
+            key = trustme.CA().private_key_pem.bytes()
+            files.server.write_bytes(key + files.ca.issue_cert(NAME).cert_chain_pems[0].bytes())
+        elif way == "own certificate expired":
+            files.issue(NAME, seconds_left=-1).replace(files.server)
+        files.client_ca_file.write_bytes(trustme.CA().cert_pem.bytes() * (way != "file emptied"))
+        await world.until(lambda: world.server.in_flight == 0)
+        [end] = world.recorder.outcomes
+        assert (end.kind, end.reason, end.status) == ("abort", Reason.CERTIFICATE_ENDED, 200)
+        assert port_of(world)._tls.problem
+        with pytest.raises(ssl.SSLError, match="UNKNOWN_CA"):
+            await exchange(world, context, request())
+
+
 async def test_only_connections_of_a_removed_ca_are_cut(files):
     other = trustme.CA()
     files.client_ca_file.write_bytes(files.ca.cert_pem.bytes() + other.cert_pem.bytes())

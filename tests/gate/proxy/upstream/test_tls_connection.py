@@ -9,8 +9,11 @@ from contextlib import asynccontextmanager
 import pytest
 import trustme
 
+from sidecar.gate.proxy.http1.request_parser import RequestParser
 from sidecar.runtime.config.credential_files import ServerTls, TlsFiles, UpstreamTls
+from sidecar.runtime.config.sections import Limits
 from tests.gate.proxy.http2.peers import GRPC, over, received, route_to, running_http2
+from tests.gate.proxy.kept import open_upstream
 from tests.gate.proxy.tls.secured import AGENT, NAME, V12, V13, Files, secured
 from tests.gate.proxy.upstream_http2.test_connection import fill_the_socket
 from tests.gate.proxy.world import HOUR_MS, OK, request, running
@@ -212,3 +215,11 @@ async def test_an_upstream_that_needs_a_certificate_is_explained(files, protocol
             route_to(world, upstream.where[1], **{"protocol": "http2"} if protocol == "h2" else {})
             assert (await over(world, client.request())).headers[":status"] == "502"
             assert "upstreamTls.certFile" in problem(world)
+
+
+async def test_the_handshake_of_a_warm_connection_is_no_beginning_of_a_request(files):
+    async with running(**both_sides(files)) as world:
+        _, _, upstream = await open_upstream(world)
+        upstream.prepare(RequestParser(Limits()).parse(request()), b"", b"", done=True)
+        assert (upstream._wire.written_bytes > 0, upstream._has_begun_request()) == (True, False)
+        upstream.abort()

@@ -75,7 +75,8 @@ def haproxy(fleet, folder, go):
         http=replace(NGHTTP_AT_PROXY, cut=Report("END_STREAM")),
         note="Towards a client with HTTP/2, this version ends a broken response of unknown length "
         "as if it were complete, whichever server has sent it. Only the last event then shows the "
-        f"cut. {CHECKS_READINESS}",
+        "cut. If a gRPC call is denied while a large request is still being sent, the client can "
+        f"get `CANCELLED` without the reason. {CHECKS_READINESS}",
     )  # fmt: skip
 
 
