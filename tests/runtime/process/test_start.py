@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from tests.support.valkey import ValkeyServer
-from tests.system.integration.harness import HOST, Hand, Sidecar
+from tests.system.integration.harness import HOST, LONG_TTL_MS, Hand, Sidecar
 
 pytestmark = pytest.mark.campaign
 
@@ -274,7 +274,7 @@ def test_the_guarantee_is_logged_at_start_in_milliseconds(sidecar: Sidecar) -> N
     finally:
         sidecar.end()
     event = next(fact for fact in sidecar.facts() if fact["event"] == "guarantee")
-    assert event["superseded_epoch_honoured_ms_max"] == 1500
+    assert event["superseded_epoch_honoured_ms_max"] == LONG_TTL_MS
 
 
 def test_a_full_disk_at_the_first_start_leaves_no_empty_key(sidecar: Sidecar) -> None:

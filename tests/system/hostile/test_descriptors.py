@@ -163,6 +163,7 @@ async def test_bodies_that_wait_in_files_never_use_the_last_descriptor(limited: 
 
 
 @pytest.mark.campaign
+@pytest.mark.short_lease
 async def test_without_free_descriptors_requests_are_denied_without_a_busy_loop(
     world: World, idle: Callable[[], None]
 ) -> None:

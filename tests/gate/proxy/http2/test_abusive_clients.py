@@ -18,6 +18,10 @@ async def large(request, writer):
     writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (16 * MIB, bytes(16 * MIB)))
 
 
+async def larger_than_a_window(request, writer):
+    writer.write(b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%b" % (MIB, bytes(MIB)))
+
+
 def requests(count):
     return b"".join(raw.headers(2 * number + 1, REQUEST, end=True) for number in range(count))
 
@@ -43,13 +47,13 @@ async def test_a_client_learns_why_it_is_closed_and_is_counted(sent, code, reaso
 async def test_a_service_with_http1_waits_if_its_responses_fill_the_budget(has_tls, tmp_path):
     tls = both_sides(Files(tmp_path)) if has_tls else {}
     async with running_http2(service=False, stream_memory_bytes=4 * MIB, **tls) as (world, client):
-        world.service.answer = large
+        world.service.answer = larger_than_a_window
         client.gives_window = False
-        streams = [client.request("/large") for _ in range(40)]
+        streams = [client.request("/large") for _ in range(100)]
         await world.until(lambda: all(one.body or one.is_over for one in streams))
         client.h2.increment_flow_control_window(32 * MIB, streams[-1].id)
         client.flush()
-        assert len((await over(world, streams[-1])).body) == 16 * MIB
+        assert len((await over(world, streams[-1])).body) == MIB
         assert (client.is_closed, world.observer.malformed_requests) == (False, [])
 
 
