@@ -299,6 +299,12 @@ class DownstreamConnection(ClientSide):
 
     # Called by the server.
 
+    def stop(self, now: Now, reason: Reason = Reason.DRAINING) -> None:
+        """Cut the running exchange. No request that was sent in advance may follow it."""
+        if self._exchange is not None:
+            self.buffer = b""
+        super().stop(now, reason)
+
     def recheck_ended(self) -> None:
         """Discard the bytes of ended exchanges, because the gate is closed or has changed."""
         if self._http2_upstreams is not None:

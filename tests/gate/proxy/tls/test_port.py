@@ -141,6 +141,18 @@ async def test_a_ca_loses_its_trust_whatever_the_other_files_are(files, way, is_
             await exchange(world, context, request())
 
 
+async def test_a_request_that_was_sent_in_advance_does_not_follow_a_cut_one(files):
+    async with secured(files.settings(mutual=True), warm_connections=2) as world:
+        world.service.answer = lambda *_: asyncio.sleep(0)
+        client = await connect(world, files.client(files.issue(AGENT)))
+        client.send(request() * 2)
+        await world.until(lambda: world.service.received)
+        await world.until(lambda: world.server._context.pool.count > 1)  # the next could go at once
+        trustme.CA().cert_pem.write_to_path(files.client_ca_file)
+        await client.ended()
+        assert len(world.recorder.decisions) == 1
+
+
 async def test_only_connections_of_a_removed_ca_are_cut(files):
     other = trustme.CA()
     files.client_ca_file.write_bytes(files.ca.cert_pem.bytes() + other.cert_pem.bytes())
