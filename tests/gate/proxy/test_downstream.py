@@ -293,8 +293,8 @@ async def test_the_client_can_continue_after_an_early_response_of_a_slow_upstrea
 
 
 async def test_every_reason_of_the_exchange_is_produced_by_a_test() -> None:
-    """These and `tests/system/http` produce EG001 to EG012, others EG013 and EG020 to EG029."""
+    """These and `tests/system/http` produce EG001 to EG012, and other tests the rest."""
     answers = [answer for row in ROWS for answer in row.answers]
     codes = {answer[4:] for answer in answers} | {"EG004", "EG005", "EG012"}
     ours = {reason.code for reason in Reason if reason.validation == 0}
-    assert ours - codes == {"EG013", "EG020", "EG021", "EG022"}
+    assert ours - codes == {"EG013", "EG014", "EG020", "EG021", "EG022"}

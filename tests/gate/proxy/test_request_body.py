@@ -37,7 +37,7 @@ class Received:
         self.body_done = False
         self.interims = []
         self.resumed = asyncio.Event()
-        self._body = None
+        self._body = self._upstream = None
 
     def of(self, body: RequestBody) -> "Received":
         request = body._request

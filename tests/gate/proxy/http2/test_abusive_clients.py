@@ -1,11 +1,13 @@
 """The proxy ends the connection of a client that exceeds a limit, and frees what it held."""
 
 import pytest
+from h2.settings import SettingCodes
 
 from sidecar.core.reason import Reason
+from sidecar.gate.proxy.downstream import DownstreamConnection
 from sidecar.gate.proxy.http2 import frames
 from tests.gate.proxy.http2 import raw_frames as raw
-from tests.gate.proxy.http2.peers import over, running_http2
+from tests.gate.proxy.http2.peers import over, received, running_http2
 from tests.gate.proxy.http2.raw_frames import MIB
 from tests.gate.proxy.tls.secured import Files
 from tests.gate.proxy.upstream.test_tls_connection import both_sides
@@ -55,6 +57,21 @@ async def test_a_service_with_http1_waits_if_its_responses_fill_the_budget(has_t
         client.flush()
         assert len((await over(world, streams[-1])).body) == MIB
         assert (client.is_closed, world.observer.malformed_requests) == (False, [])
+
+
+async def test_clients_with_http1_wait_if_their_bodies_fill_the_budget():
+    async with running_http2(stream_memory_bytes=4 * MIB) as (world, _):
+        world.http2.settings[SettingCodes.INITIAL_WINDOW_SIZE] = 0
+        clients = [await world.connect() for _ in range(60)]
+        for count, client in enumerate(clients, 1):
+            client.send(b"POST / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n" % MIB)
+            await received(world, count)
+        for client in clients:
+            client.send(bytes(MIB))
+        sides = [one for one in world.server._connections if isinstance(one, DownstreamConnection)]
+        ended = world.recorder.outcomes
+        await world.until(lambda: ended or all(one._upstream_full for one in sides))
+        assert (ended, world.server._context.http2_memory.used_bytes <= 4 * MIB) == ([], True)
 
 
 async def test_what_an_ended_client_has_not_read_is_discarded():
