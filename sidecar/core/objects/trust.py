@@ -400,7 +400,7 @@ class Trust:
         former = self.former.get(role, {})
         ends = sorted((former[key].until for key in signers if key in former), reverse=True)
         missing = self.role_keys(role).threshold - sum(key in self.keys[role] for key in signers)
-        return ends[missing - 1] if missing > 0 else None
+        return min(ends[: max(missing, 0)], default=None)
 
     def _former_keys(self, role: Role, at: WallMs) -> dict[KeyId, PublicKey]:
         former = self.former.get(role, {})

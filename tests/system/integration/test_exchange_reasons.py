@@ -8,6 +8,7 @@ from contextlib import suppress
 import pytest
 
 from sidecar.core.reason import Reason
+from tests.gate.proxy.tls.secured import AGENT, NAME, Files
 from tests.support import builders
 from tests.support.waiting import until
 from tests.system.integration.harness import HOST, World
@@ -170,3 +171,25 @@ async def test_a_response_with_two_framings_is_502(world: World) -> None:
 async def test_an_upstream_that_responds_too_late_is_504(world: World) -> None:
     status, reason, answer = await _broken(world)
     assert (status, reason) == (504, "EG022"), answer
+
+
+@produces(Reason.CERTIFICATE_ENDED)
+@pytest.mark.sidecar(tls={"certFile": "../tls.pem", "clientCaFile": "../clients.crt"})
+async def test_a_stream_is_cut_when_the_ca_of_its_client_is_removed(world: World, tmp_path) -> None:
+    files = Files(tmp_path)
+    files.server.rename(tmp_path / "tls.pem")
+    world.hand.put_epoch(routes=world.routes)
+    world.hand.pulse()
+    world.hand.start()
+    await world.sidecar.start()
+    await until(lambda: any(one.get("to") == "running" for one in world.sidecar.facts()))
+    secured = {"ssl": files.client(files.issue(AGENT)), "server_hostname": NAME}
+    reader, writer = await asyncio.open_connection(HOST, world.sidecar.inbound, **secured)
+    body = json.dumps({"model": "m", "stream": True, "max_tokens": 10_000}).encode()
+    writer.write(POST + b"Content-Length: %d\r\n\r\n%b" % (len(body), body))
+    assert (await reader.readline()).startswith(b"HTTP/1.1 200")
+    files.client_ca_file.write_text("")
+    await until(lambda: any(one["type"] == "outcome" for one in world.sidecar.records()))
+    [outcome] = [one for one in world.sidecar.records() if one["type"] == "outcome"]
+    assert (outcome["outcome"], outcome["reason"], outcome["status"]) == ("abort", "EG014", 200)
+    writer.transport.abort()
