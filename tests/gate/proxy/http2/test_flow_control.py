@@ -49,7 +49,15 @@ class Transfer(Listener):
         return self.reading and self.read < (self.size if self.sending else self.size // 2)
 
 
-class Link(Owner, Listener):
+class Heads(Listener):
+    def __init__(self, link):
+        self.link = link
+
+    def on_head(self, stream, head):
+        self.link.on_head(stream)
+
+
+class Link(Owner):
     """A connection of the gate, to a client that uploads or to a service that answers."""
 
     def __init__(self, chance, budget, *, is_upload):
@@ -59,9 +67,9 @@ class Link(Owner, Listener):
         self.on_the_way = {self.gate: bytearray(), self.peer: bytearray()}
 
     def accept(self):
-        return self
+        return Heads(self)
 
-    def on_head(self, stream, head):
+    def on_head(self, stream):
         transfer = stream.listener = self.transfers[stream.id]
         if self.is_upload:
             transfer.at_gate = stream

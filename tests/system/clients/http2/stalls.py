@@ -25,6 +25,7 @@ from tests.system.clients.http2.rows import POLICY
 STALLS = Built("stalls-go", (*GO.sources[:2], PROGRAMS / "stalls_go/main.go"), GO.commands)
 SERVICE, METHOD = "inference.GRPCInferenceService", "ModelStreamInfer"
 PIECE = bytes_field(1, b"m") + bytes_field(7, bytes(256 << 10))
+PIPES = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}  # a program ends with its input
 GO_CASES = (
     "grpc-uploads", "grpc-unread", "grpc-slow-links", "http-uploads", "http-slow-link",
     "http-slow-links",
@@ -50,6 +51,24 @@ def _grpcio_unread(address):
         time.sleep(2)  # these streams stall meanwhile
         assert len(list(_call(channel, 1))) == 1
         assert [sum(1 for _ in call) for call in calls] == [40] * 24
+
+
+def _grpcio_slow_links(go, links, pieces, address):
+    """Keep 100 calls open on each of some links that carry 10 MB a second."""
+
+    def read_all(port):
+        options = [("grpc.use_local_subchannel_pool", 1)]
+        with grpc.insecure_channel(f"{HOST}:{port}", options) as channel:
+            calls = [_call(channel, pieces) for _ in range(100)]
+            with ThreadPoolExecutor(100) as readers:
+                return set(readers.map(lambda call: sum(1 for _ in call), calls))
+
+    with (
+        subprocess.Popen([go / "client", "relay", address], **PIPES) as relay,
+        ThreadPoolExecutor(links) as pool,
+    ):
+        ports = [int(relay.stdout.readline())] * links
+        assert list(pool.map(read_all, ports)) == [{pieces}] * links
 
 
 @contextmanager
@@ -84,14 +103,15 @@ def run(fleet, folder, go):
     def with_go(name, address):
         subprocess.run([go / "client", name, address], check=True, timeout=STEP_S)
 
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen([go / "client", "serve"], **pipes) as service:
+    with subprocess.Popen([go / "client", "serve"], **PIPES) as service:
         calls, requests = map(int, service.stdout.readline().split())
         url = fleet.serve(POLICY, requests, grpc=calls)
         for name in GO_CASES:
             port = calls if name.startswith("grpc") else requests
             _compare(f"Go, {name}", partial(with_go, name), port, url)
         _compare("grpcio, unread", _grpcio_unread, calls, url)
+        _compare("grpcio, slow link", partial(_grpcio_slow_links, go, 1, 2), calls, url)
+        _compare("grpcio, slow links", partial(_grpcio_slow_links, go, 4, 4), calls, url)
     with _grpcio_service() as port:
         _compare("grpcio, uploads", _grpcio_uploads, port, fleet.serve(POLICY, port))
     return Row(

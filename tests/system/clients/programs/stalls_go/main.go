@@ -1,6 +1,7 @@
 // Services and clients whose streams stall or are slow. http2/stalls.py runs them.
 //
 //	stalls serve          prints the ports of a gRPC service and of an HTTP service
+//	stalls relay ADDRESS  prints a port whose connections get the answers of ADDRESS slowly
 //	stalls CASE ADDRESS   runs a client, and fails unless each of its requests succeeds
 package main
 
@@ -125,6 +126,19 @@ func dial(address string, isSlow bool) (net.Conn, error) {
 	return link, err
 }
 
+func relay(address string) {
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	fmt.Println(listener.Addr().(*net.TCPAddr).Port)
+	go func() {
+		for {
+			client, server := must(listener.Accept()), must(dial(address, true))
+			go io.Copy(client, server)
+			go io.Copy(server, client)
+		}
+	}()
+	io.Copy(io.Discard, os.Stdin)
+}
+
 func channel(address string, isSlow bool) *grpc.ClientConn {
 	return must(grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
@@ -177,6 +191,8 @@ func main() {
 	switch address := os.Args[len(os.Args)-1]; os.Args[1] {
 	case "serve":
 		serve()
+	case "relay":
+		relay(address)
 	case "grpc-uploads":
 		shared := channel(address, false)
 		together(40, func(int) { call(shared, 16, 0)() })
