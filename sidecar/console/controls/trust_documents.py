@@ -7,6 +7,9 @@ from sidecar.console.controls.statements import SPAN_MS, Statement, cannot_tell
 from sidecar.core.objects.trust import Trust
 from sidecar.policy.diff.trust_review import TrustReview, review_trust, still_loosened
 
+# A rotation adds keys and drops the floors of revoked ones, and a renewal chooses a lifetime.
+_USUAL = (" joins", "floors", "expires")
+
 
 def loosenings(chain: Sequence[Trust], now_ms: int) -> Iterator[Statement]:
     """Yield statements about successive documents, of which the oldest comes first."""
@@ -18,8 +21,7 @@ def loosenings(chain: Sequence[Trust], now_ms: int) -> Iterator[Statement]:
         if now_ms - new.issued_at > SPAN_MS:
             continue
         review, name = review_trust(old, new), f"Trust document {new.version}"
-        # Each rotation adds keys, and each renewal chooses a lifetime.
-        usual = tuple(one for one in review.changes if one.name.endswith((" joins", "expires")))
+        usual = tuple(one for one in review.changes if one.name.endswith(_USUAL))
         others = tuple(one for one in review.changes if one not in usual)
         for clause in still_loosened(TrustReview(others), old, bodies[-1]):
             yield Statement("weaker", f"{name} {clause}.")

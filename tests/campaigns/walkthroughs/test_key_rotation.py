@@ -133,7 +133,9 @@ def test_all_keys_are_rotated_and_revoked_under_load_without_a_denial(initialise
 
     assert answers.keys() == {PERMITTED}
     assert answers[PERMITTED] > 500
-    assert [output.split()[3] for output in outputs if "warning:" in output] == ["revoke"]
+    # Version 2 has further keys. Version 3 lowers the floor for the halts of revoked keys.
+    warned = [output.split()[3] for output in outputs if "warning:" in output]
+    assert warned == ["sign", "revoke", "sign"]
     newest = load_trust(folder / "trust.json")
     assert (newest.version, newest.revoked) == (4, first.body.keys.keys())
     assert terminal.attempt("epochgate halt --reason old --key keys/on-call/halt-1.key")[0]
